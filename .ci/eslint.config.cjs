@@ -4,8 +4,8 @@ const globals = require('globals');
 
 module.exports = [
   js.configs.recommended,
-  { files: ['src/core/api/page/**'], languageOptions: { globals: globals.browser } },
+  { files: ['src/api/page/**'], languageOptions: { globals: globals.browser } },
   // Scripts that drive a browser also contain functions that run in it.
-  { ignores: ['src/core/api/page/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
+  { ignores: ['src/api/page/**'], languageOptions: { globals: { ...globals.node, ...globals.browser } } },
   { files: ['tests/**/*.js'], languageOptions: { sourceType: 'commonjs' } },
 ];

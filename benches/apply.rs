@@ -10,8 +10,8 @@ use std::ops::{Bound, ControlFlow};
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use setstone::mvcc::command::{Command, LogPosition, Put, Range, Request};
-use setstone::mvcc::{Changes, History, HistoryError, State};
+use setstone_mvcc::command::{Command, LogPosition, Put, Range, Request};
+use setstone_mvcc::{Changes, Frames, History, HistoryError, State};
 
 const VALUE_BYTES: usize = 256;
 const KEYS: u64 = 100_000;
@@ -69,7 +69,7 @@ fn filled() -> (State, Memory) {
     let (mut state, mut memory) = (State::new(), Memory::default());
     let requests: Vec<Request> = (0..KEYS).map(put).collect();
     for batch in requests.chunks(100) {
-        let applied = state.apply(&memory, AT, batch);
+        let applied = state.apply_entry(&memory, AT, batch, &[], &Frames::default());
         memory.write(applied.changes);
     }
     (state, memory)
@@ -88,7 +88,7 @@ fn apply(criterion: &mut Criterion) {
                     (next - batch..next).map(put).collect::<Vec<_>>()
                 },
                 |requests| {
-                    let applied = state.apply(&memory, AT, &requests);
+                    let applied = state.apply_entry(&memory, AT, &requests, &[], &Frames::default());
                     (applied, requests)
                 },
                 BatchSize::SmallInput,
@@ -137,7 +137,11 @@ fn codec(criterion: &mut Criterion) {
     group.bench_function("hash 100 000 keys", |bencher| bencher.iter(|| state.hash(&memory, 0).unwrap()));
     let requests: Vec<Request> = (0..KEYS).map(put).collect();
     group.bench_function("encode 100 000 keys", |bencher| {
-        bencher.iter_batched(|| (), |()| state.apply(&memory, AT, &requests), BatchSize::PerIteration);
+        bencher.iter_batched(
+            || (),
+            |()| state.apply_entry(&memory, AT, &requests, &[], &Frames::default()),
+            BatchSize::PerIteration,
+        );
     });
     group.finish();
 }

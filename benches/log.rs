@@ -12,13 +12,13 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use futures::future::BoxFuture;
-use setstone::env::clock::SystemClock;
-use setstone::env::network::Tcp;
-use setstone::env::random::SystemRandom;
-use setstone::env::real_files::RealFiles;
-use setstone::env::tasks::Threads;
-use setstone::env::{Env, Lookup, Names};
-use setstone::storage::log::{Entry, Log, LogId, Options};
+use setstone_base::env::clock::SystemClock;
+use setstone_base::env::network::Tcp;
+use setstone_base::env::random::SystemRandom;
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::env::tasks::Threads;
+use setstone_base::env::{Env, Lookup, Names};
+use setstone_storage::log::{Entry, Log, LogId, Options};
 
 #[derive(Debug)]
 struct NoNames;
@@ -37,7 +37,6 @@ fn flush(criterion: &mut Criterion) {
         network: Arc::new(Tcp::default()),
         names: Arc::new(NoNames),
         tasks: Arc::new(Threads),
-        owner: None,
     };
     let target = Path::new(env!("CARGO_MANIFEST_DIR")).join("target");
     let directory = tempfile::tempdir_in(target).expect("a directory under target/");

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures::future::try_join_all;
 use setstone::client::toolkit::Queue;
-use setstone::client::toolkit::queue_ext::QueueExt;
 use setstone::client::{Keyspace, Kv, Options, Remote};
 use setstone::{Error, Node};
 use tokio::time::Instant;

@@ -9,25 +9,28 @@
 //! * `backups`: backups that the members make by themselves; `recovery`: their changes and retention, and seeds
 //! * `slow`, `traces`: log lines about slow requests, and traces of calls
 //! * `duration`: durations as text
-//! * `member`: all settings, as the member holds them
+//! * `internal`: the settings that are no fields of the public API
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::core::limits;
+use crate::limits;
 
-pub use crate::core::backups::place::Place;
-pub use crate::core::identity::PodFacts;
-pub use crate::core::limits::PerAddress;
-pub use crate::core::transport::tls::{Allowed, Identity, KeyPair, Protocol, Tls, Version};
+pub use crate::backups::place::Place;
+pub use crate::identity::PodFacts;
+pub use crate::limits::PerAddress;
+pub use crate::transport::tls::{Allowed, Identity, KeyPair, Protocol, Tls, Version};
 
 mod auth;
 mod backups;
-pub(crate) mod duration;
+#[doc(hidden)]
+pub mod duration;
 mod initial;
+#[allow(missing_docs)]
+mod internal;
 mod maintenance;
-mod member;
+#[allow(missing_docs)]
 mod recovery;
 mod slow;
 mod tls;
@@ -37,9 +40,11 @@ mod tuning;
 pub use auth::{AuthConfig, Jwt, Tokens};
 pub use backups::Backups;
 pub use initial::InitialCluster;
+#[doc(hidden)]
+pub use internal::{HistoryMemory, Internal};
 pub use maintenance::{AutoCompaction, Maintenance};
-pub(crate) use member::MemberConfig;
-pub(crate) use recovery::{Keeping, Seeding};
+#[doc(hidden)]
+pub use recovery::{Keeping, Seeding};
 pub use slow::SlowRequests;
 pub use tls::PeerTls;
 pub use traces::Traces;
@@ -137,6 +142,9 @@ pub struct Config {
     pub drain_delay: Duration,
     /// Maximum time for a stop. In Kubernetes, set it below the `terminationGracePeriodSeconds` of the pod.
     pub grace_period: Duration,
+    /// The other settings. The field is public only so that `..config` compiles.
+    #[doc(hidden)]
+    pub internal: Internal,
 }
 
 impl Config {
@@ -184,6 +192,7 @@ impl Config {
             max_voters: limits::MAX_VOTERS,
             drain_delay: Duration::ZERO,
             grace_period: Duration::from_secs(10),
+            internal: Internal::default(),
         }
     }
 
@@ -323,7 +332,24 @@ impl RequestLimits {
 impl Config {
     /// Returns the URLs that the node advertises to clients. `bound` is the address of its client port.
     pub fn client_urls(&self, bound: SocketAddr) -> Vec<String> {
-        MemberConfig::from(self.clone()).client_urls(bound)
+        if !self.advertise_client.is_empty() {
+            return self.advertise_client.clone();
+        }
+        if !self.serve_clients {
+            return Vec::new();
+        }
+        let host = match &self.cluster {
+            Cluster::StatefulSet { pod, .. } => Some(pod.fqdn()),
+            // The other members find this one by its name, and so can clients.
+            Cluster::Fixed { ordinal, peers } if bound.ip().is_unspecified() => {
+                let own = peers.get(usize::from(*ordinal)).and_then(|own| own.rsplit_once(':'));
+                own.map(|(host, _)| host.to_owned())
+            }
+            Cluster::Fixed { .. } | Cluster::Single | Cluster::Initial(_) => None,
+        };
+        let place = host.map_or_else(|| reachable(bound), |host| format!("{host}:{}", bound.port()));
+        let scheme = if self.client_tls.is_some() { "https" } else { "http" };
+        vec![format!("{scheme}://{place}")]
     }
 
     /// Checks that the settings are valid and consistent. [`Node::start`](crate::Node::start) does this.
@@ -331,7 +357,65 @@ impl Config {
     /// # Errors
     /// A description of the first problem.
     pub fn validate(&self) -> Result<(), String> {
-        MemberConfig::from(self.clone()).validate()
+        if self.name.is_empty() {
+            return Err("the name is empty".into());
+        }
+        self.cluster.validate()?;
+        self.tuning.validate()?;
+        if let Some(backups) = &self.tuning.maintenance.backups {
+            backups.validate_encryption(self.internal.backup_key_file.is_some())?;
+        }
+        self.auth.validate()?;
+        tls::validate(self.client_tls.as_ref(), self.peer_tls.as_ref(), &self.cluster, &self.auth)?;
+        self.requests.validate()?;
+        self.traces.as_ref().map(Traces::validate).transpose()?;
+        if self.per_address.connections == 0 {
+            return Err("the limit of 0 connections per address is invalid; use at least 1".into());
+        }
+        if self.max_voters == 0 {
+            return Err("the maximum of 0 voters is invalid; use at least 1".into());
+        }
+        if !self.serve_clients && !self.also_listen.client.is_empty() {
+            return Err("there are client addresses to listen on, but `serve_clients` is false".into());
+        }
+        let mut listeners = Vec::new();
+        listeners.extend(self.serve_clients.then_some(("client", self.listen_client)));
+        listeners.extend((!matches!(self.cluster, Cluster::Single)).then_some(("peer", self.listen_peer)));
+        listeners.extend(self.listen_admin.map(|address| ("admin", address)));
+        let also = &self.also_listen;
+        for (name, addresses) in [("client", &also.client), ("peer", &also.peer), ("admin", &also.admin)] {
+            listeners.extend(addresses.iter().map(|address| (name, *address)));
+        }
+        for (index, (one, address)) in listeners.iter().enumerate() {
+            let taken =
+                listeners.iter().take(index).find(|(_, other)| other == address && address.port() != 0);
+            if let Some((other, _)) = taken {
+                return Err(format!("the {one} and the {other} listener are both at {address}"));
+            }
+        }
+        let least = self.longest_stop();
+        if self.grace_period < least || self.grace_period <= self.drain_delay {
+            return Err(format!(
+                "the grace period of {:?} is too short for a stop; with the drain delay of {:?} it needs at least {least:?}",
+                self.grace_period, self.drain_delay
+            ));
+        }
+        Ok(())
+    }
+
+    /// Returns the longest duration of a regular stop, for the steps that have their own time limit. A pod
+    /// that leaves the cluster waits for its removal between these steps, until the grace period ends.
+    fn longest_stop(&self) -> Duration {
+        match self.cluster {
+            Cluster::StatefulSet { .. } => {
+                self.drain_delay
+                    + limits::OWNER_TIMEOUT
+                    + limits::EVENT_AT_STOP
+                    + limits::HANDOVER_TIMEOUT
+                    + limits::STOP_CLOSING
+            }
+            Cluster::Single | Cluster::Fixed { .. } | Cluster::Initial(_) => self.drain_delay,
+        }
     }
 }
 
@@ -389,8 +473,8 @@ mod tests {
         assert_eq!(told.client_urls(address("0.0.0.0:9")), ["http://x:1"]);
     }
 
-    fn pod() -> crate::core::identity::PodFacts {
-        crate::core::identity::PodFacts {
+    fn pod() -> crate::identity::PodFacts {
+        crate::identity::PodFacts {
             pod_name: "s-0".into(),
             namespace: "default".into(),
             ordinal: 0,

@@ -26,8 +26,7 @@
 //! | [`Error`], [`ErrorKind`] | says whether a request was refused, failed, or has an unknown outcome |
 //! | [`testing`] | starts a cluster inside a test |
 //!
-//! These items and the types in their signatures are stable. The other public items of the releases are hidden from this
-//! documentation. They keep working, and get no additions.
+//! These items and the types in their signatures are stable. Whatever this documentation hides may change in any version.
 //!
 //! The feature `cli` (default) adds the command line, `clouds` (default) backups in object stores, and `playground` (default) a
 //! StatefulSet on one machine. Without default features the library needs neither `protoc` nor compiler flags. The package
@@ -36,37 +35,59 @@
 // Tests set up the world that they test in.
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
-#[cfg(feature = "cli")]
-#[doc(hidden)]
-pub mod cli;
+mod api;
+mod audit;
+mod budget;
 pub mod client;
 pub mod config;
-mod core;
-mod lab;
-// `.ci/api` also compiles the product without it.
-#[cfg(not(core_only))]
-mod released;
-
-#[doc(inline)]
-pub use self::config::Config;
-pub use self::core::api::{Clause, Report};
-pub use self::core::error::{Error, ErrorKind};
-pub use self::core::metrics::Metrics;
-pub use self::core::node::{Addresses, AdminService, Builder, DataDir, Node};
-#[cfg(feature = "playground")]
+mod discovery;
+mod dismissal;
+mod duties;
+mod embedded;
+#[cfg(feature = "simulation")]
+mod fuzzing;
 #[doc(hidden)]
-pub use self::lab::playground;
-#[doc(inline)]
-pub use self::lab::testing;
+pub mod internal;
+mod membership;
+mod metrics;
+mod node;
+#[allow(missing_docs)]
+mod problems;
+#[allow(missing_docs)]
+mod raft;
+mod seams;
+#[allow(missing_docs)]
+mod settings;
 #[cfg(feature = "simulation")]
 #[doc(hidden)]
-pub use self::lab::{fuzzing, simulation};
-#[cfg(not(core_only))]
-#[doc(hidden)]
-pub use self::released::{
-    api, backups, discovery, env, error, identity, limits, membership, metrics, mvcc, node, proto, raft,
-    storage, transport, watch,
-};
+pub mod simulation;
+#[cfg(feature = "cli")]
+#[allow(missing_docs)]
+mod standby;
+#[cfg(test)]
+mod stories;
+mod supervisor;
+pub mod testing;
+mod traces;
+mod transport;
+mod watch;
+#[cfg(any(test, feature = "simulation"))]
+mod world;
+
+// The parts in `crates` have the same kind of path as those in `src`.
+use setstone_backups as backups;
+use setstone_base::{compression, env, error, identity, json, limits, proto, sha256, status};
+use setstone_mvcc as mvcc;
+#[cfg(feature = "simulation")]
+use setstone_playground as playground;
+use setstone_storage as storage;
+
+pub use self::api::{Clause, Report};
+#[doc(inline)]
+pub use self::config::Config;
+pub use self::error::{Error, ErrorKind};
+pub use self::metrics::Metrics;
+pub use self::node::{Addresses, AdminService, Builder, DataDir, Node};
 
 /// The traits and types that most programs need, for `use setstone::prelude::*`.
 ///
@@ -76,15 +97,6 @@ pub mod prelude {
 
     #[doc(no_inline)]
     pub use crate::{Node, client::Embedded};
-}
-
-/// What `tests/membership_model` needs of the core, and the list of fuzz targets. It is not a public API.
-#[cfg(feature = "simulation")]
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::core::membership::{Observed, next_step};
-    pub use crate::core::status::Location;
-    pub use crate::lab::fuzzing::all::fuzz_targets;
 }
 
 /// The Rust snippets of the documentation, as tests.

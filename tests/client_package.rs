@@ -1,9 +1,8 @@
-//! The package `setstone-client`: its generated code, its types, its files, and the number of crates that it needs.
+//! The package `setstone-client`: its types, its files, and the number of crates that it needs.
 
 #![allow(clippy::unwrap_used, clippy::disallowed_methods, missing_docs)]
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -21,23 +20,6 @@ fn cargo(arguments: &str) -> String {
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(arguments.split_whitespace()).args(["--package", "setstone-client", "--frozen"]);
     harness::command::succeeds(cargo.current_dir(root()))
-}
-
-fn contents(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
-    let entries = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
-    entries.map(|entry| (entry.file_name(), std::fs::read(entry.path()).unwrap())).collect()
-}
-
-#[test]
-fn the_generated_code_is_that_of_the_proto_files() {
-    let expected = contents(&Path::new(env!("OUT_DIR")).join("client"));
-    let folder = root().join("client/src/proto/generated");
-    if std::env::var_os("UPDATE_PROTO").is_some() {
-        for (name, content) in &expected {
-            std::fs::write(folder.join(name), content).unwrap();
-        }
-    }
-    assert!(contents(&folder) == expected, "run `UPDATE_PROTO=1 cargo test --test client_package`");
 }
 
 #[test]
@@ -58,7 +40,7 @@ fn the_package_has_its_own_files_and_the_licences() {
         .filter(|file| !file.starts_with(".cargo") && !file.starts_with("Cargo."))
         .collect();
     assert_eq!(others, ["LICENSE-APACHE", "LICENSE-MIT", "README.md"]);
-    let client = root().canonicalize().unwrap().join("client");
+    let client = root().canonicalize().unwrap().join("crates/client");
     for file in sources.iter().chain(&others).map(|file| client.join(file)) {
         assert_eq!(file.canonicalize().unwrap(), file, "a symbolic link");
     }

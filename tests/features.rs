@@ -14,45 +14,83 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns the crates that a build links, each with its version and its features.
-fn crates(flags: &str) -> BTreeSet<String> {
-    tree(&format!("--edges=no-proc-macro {flags}"))
-}
+/// Edges of `cargo tree` to all that a build compiles, and to what it links into its programs.
+const COMPILED: &str = "--edges=normal,build";
+const LINKED: &str = "--edges=normal,no-proc-macro";
 
-fn tree(flags: &str) -> BTreeSet<String> {
+/// Crates, each with its version and its features.
+type Crates = BTreeSet<String>;
+
+/// Returns the output of `cargo tree`. An empty line separates the trees of two packages.
+fn trees(flags: &str) -> String {
     let mut tree = Command::new(env!("CARGO"));
-    tree.args(["tree", "--frozen", "--prefix=none", "--format={p} {f}"]);
-    let lines = harness::command::succeeds(tree.args(flags.split_whitespace()).current_dir(root()));
-    lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    // Without a target, a crate that macros and programs use with equal features shows the dependencies of only one.
+    tree.args(["tree", "--frozen", "--target=host-tuple", "--prefix=none", "--format={p} {f}"]);
+    harness::command::succeeds(tree.args(flags.split_whitespace()).current_dir(root()))
 }
 
-fn has_test_features(crates: &BTreeSet<String>) -> bool {
+fn crates(tree: &str) -> Crates {
+    tree.lines()
+        .filter(|line| !line.is_empty())
+        .map(|line| line.trim_end_matches(" (*)").to_owned())
+        .collect()
+}
+
+/// `cargo run` takes its features from all default members, but builds only the package `setstone`.
+fn of_cargo_run(edges: &str) -> Crates {
+    let all = trees(edges);
+    // Later trees leave out what an earlier one shows.
+    let first = all.split("\n\n").next().unwrap();
+    assert!(first.starts_with("setstone v"), "{first}");
+    crates(first)
+}
+
+fn of_cargo_test(edges: &str) -> Crates {
+    crates(&trees(&format!("{edges},dev")))
+}
+
+/// `cargo install` and a dependent program select the features of one package, as `--package` does.
+fn of_package(package: &str) -> Crates {
+    crates(&trees(&format!("{LINKED} --package {package}")))
+}
+
+fn has_test_features(crates: &Crates) -> bool {
     crates.iter().any(|line| line.starts_with("setstone-test-features ") || line.contains("test-util"))
 }
 
 #[test]
-fn the_tests_change_no_feature_of_the_playground() {
-    let of_tests = crates("--edges=normal,dev");
-    let of_playground = crates("--edges=normal");
-    let built_again: Vec<_> = of_playground.difference(&of_tests).collect();
-    assert!(built_again.is_empty(), "name their new features in harness/features: {built_again:#?}");
-    assert!(has_test_features(&of_playground));
+fn the_tests_change_no_feature_of_cargo_run() {
+    for edges in [COMPILED, LINKED] {
+        let built_again = &of_cargo_run(edges) - &of_cargo_test(edges);
+        assert!(built_again.is_empty(), "name their new features in harness/features: {built_again:#?}");
+    }
+    assert!(has_test_features(&of_cargo_run(LINKED)));
 }
 
-/// With `lto = "off"`, Cargo gives a crate of a build script other flags once the program links it too. It would then
-/// build our build script again, and so the library.
+/// With `lto = "off"`, Cargo gives a crate of a build script or macro other flags once a program links it too. It then
+/// builds that crate again, and all that depend on it. `harness/features` cannot help: `cargo run` does not link it.
 #[test]
-fn the_tests_link_no_crate_that_only_build_scripts_and_macros_of_the_playground_use() {
-    let only_for_building = &tree("--edges=normal,build") - &crates("--edges=normal");
-    let built_again = &only_for_building & &crates("--edges=normal,dev");
-    assert!(built_again.is_empty(), "name them in harness/features: {built_again:#?}");
+fn the_tests_link_no_crate_that_only_build_scripts_and_macros_of_cargo_run_use() {
+    let only_for_building = &of_cargo_run(COMPILED) - &of_cargo_run(LINKED);
+    let built_again = &only_for_building & &of_cargo_test(LINKED);
+    assert!(
+        built_again.is_empty(),
+        "move the tests that need them out of the default members: {built_again:#?}"
+    );
 }
 
-/// `cargo install` and a dependent program select the features of one package, as `--package` does.
+/// Otherwise code for tests, such as their tiny thresholds, would run in the playground.
+#[test]
+fn cargo_run_gives_our_packages_only_the_features_of_cargo_install() {
+    let mut added = &of_cargo_run(LINKED) - &of_package("setstone");
+    added.retain(|line| line.starts_with("setstone"));
+    assert!(added.is_empty(), "pass what the tests need as values: {added:#?}");
+}
+
 #[test]
 fn a_package_alone_has_no_test_feature() {
     for package in ["setstone", "setstone-client"] {
-        let alone = crates(&format!("--edges=normal --package {package}"));
+        let alone = of_package(package);
         assert!(alone.iter().any(|line| line.starts_with("tokio ")));
         assert!(!has_test_features(&alone), "{package}: {alone:#?}");
     }

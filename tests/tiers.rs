@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 const BUILDS: [(&str, &str); 8] = [
     ("tests/cluster/life/", "--test cluster"),
     ("tests/clients/", "--manifest-path tests/clients/Cargo.toml"),
-    ("src/lab/simulation/", "--features simulation"),
-    ("src/lab/fuzzing", "--features simulation"),
+    ("src/simulation/", "--features simulation"),
+    ("src/fuzzing", "--features simulation"),
     ("tests/simulation/", "--features simulation --test simulation"),
     ("tests/membership_model/", "--features simulation"),
     ("tests/sweeps", "--features simulation"),
-    ("tests/corpus", "--features simulation"),
+    ("src/bin/setstone/tools/fuzzing/", "--features simulation"),
 ];
 
 fn root() -> &'static Path {
@@ -63,8 +63,7 @@ fn fault(attribute: &str, file: &str, scripts: &str) -> Option<String> {
 #[test]
 fn a_script_runs_every_ignored_test() {
     let scripts: String = files(&root().join(".ci")).iter().map(|path| read(path)).collect();
-    let sources =
-        ["src", "client/src", "examples", "tests"].map(|folder| files(&root().join(folder))).concat();
+    let sources = ["src", "crates", "examples", "tests"].map(|folder| files(&root().join(folder))).concat();
     let mut found = 0;
     let mut faults = Vec::new();
     for path in sources.iter().filter(|path| path.extension().is_some_and(|extension| extension == "rs")) {

@@ -25,7 +25,7 @@ jobs:
         steps:
           - deny packages publishing
           - cargo-install consumer
-          - laptops api
+          - laptops
           - stores traces pages migrate damage
           - units properties planted
           - stories

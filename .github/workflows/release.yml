@@ -104,21 +104,9 @@ jobs:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
 
   # The crates follow the image and the chart, because an uploaded crate can never be replaced.
-  client-crate:
+  # crates.io accepts five new crates at once, and then one in ten minutes, so the first release needs this job again.
+  crates:
     needs: chart
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v4
-        with:
-          persist-credentials: false
-      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
-      - run: packages/publish setstone-client
-        env:
-          CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
-
-  crate:
-    needs: client-crate
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
@@ -126,12 +114,12 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
-      - run: packages/publish setstone
+      - run: packages/publish crates
         env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
 
   archives:
-    needs: crate
+    needs: crates
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

@@ -2,32 +2,19 @@ package main
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
-	"math/big"
-	"net"
 	"os"
-	"path/filepath"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 )
 
-const (
-	authorityFile   = "authority.pem"
-	certificateFile = "member.pem"
-	keyFile         = "member.key"
-	// The user of the loads. It is not root, so the members check its permissions.
-	loadUser = "application"
-)
+// The user of the loads. It is not root, so the members check its permissions.
+const loadUser = "application"
 
 // access holds what a client needs to reach a cluster.
 type access struct {
@@ -57,54 +44,32 @@ func (a access) connect(endpoints ...string) (*clientv3.Client, error) {
 			grpc.WithCompressor(grpc.NewGZIPCompressor()), grpc.WithDecompressor(grpc.NewGZIPDecompressor()),
 		}
 	}
-	if a.Authority != "" {
-		text, err := os.ReadFile(a.Authority)
-		if err != nil {
-			return nil, err
-		}
-		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		config.TLS.RootCAs.AppendCertsFromPEM(text)
+	var err error
+	if config.TLS, err = a.tlsConfig(); err != nil {
+		return nil, err
 	}
+	return clientv3.New(config)
+}
+
+// tlsConfig returns nil without TLS.
+func (a access) tlsConfig() (*tls.Config, error) {
+	if a.Authority == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(a.Authority)
+	if err != nil {
+		return nil, err
+	}
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(text)
 	if a.Certificate != "" {
 		certificate, err := tls.LoadX509KeyPair(a.Certificate, a.Key)
 		if err != nil {
 			return nil, err
 		}
-		config.TLS.Certificates = []tls.Certificate{certificate}
+		config.Certificates = []tls.Certificate{certificate}
 	}
-	return clientv3.New(config)
-}
-
-// writeCertificates writes an authority, and a certificate for loopback that all members and clients share.
-func writeCertificates(folder string) error {
-	authorityKey, authorityErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	memberKey, memberErr := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err := errors.Join(authorityErr, memberErr); err != nil {
-		return err
-	}
-	from, until := time.Now().Add(-time.Hour), time.Now().AddDate(1, 0, 0)
-	authority := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "authority"}, NotBefore: from, NotAfter: until,
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
-	}
-	member := &x509.Certificate{
-		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "member"}, NotBefore: from, NotAfter: until,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	sign := func(subject *x509.Certificate, key *ecdsa.PrivateKey) ([]byte, error) {
-		return x509.CreateCertificate(rand.Reader, subject, authority, key.Public(), authorityKey)
-	}
-	authorityBytes, authorityErr := sign(authority, authorityKey)
-	memberBytes, memberErr := sign(member, memberKey)
-	keyBytes, keyErr := x509.MarshalPKCS8PrivateKey(memberKey)
-	write := func(name, kind string, content []byte) error {
-		return os.WriteFile(filepath.Join(folder, name), pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: content}), 0o600)
-	}
-	return errors.Join(authorityErr, memberErr, keyErr,
-		write(authorityFile, "CERTIFICATE", authorityBytes),
-		write(certificateFile, "CERTIFICATE", memberBytes),
-		write(keyFile, "PRIVATE KEY", keyBytes))
+	return config, nil
 }
 
 // enableUsers turns authentication on. Afterwards the loads run as loadUser, and c.admin as root.

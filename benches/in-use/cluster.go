@@ -37,12 +37,18 @@ type clusterConfig struct {
 	system system
 	binary string
 	flags  []string
+	// Whether Setstone runs as `setstone etcd`, with the command line of etcd.
+	asEtcd bool
 	// Folder in which the cluster creates its temporary one.
 	parent string
 	// Whether the client and peer ports have TLS.
 	secure bool
 	// Whether the client port, too, asks for a certificate.
 	mutualTLS bool
+	// Kind of the key in the members' certificate.
+	certificateKey keyKind
+	// Method with which the members sign JSON web tokens, or empty for simple tokens.
+	tokenMethod tokenMethod
 	// Whether the peers reach each other through relays.
 	relayed bool
 	// Delay of the relays from the start on, so that the members never meet each other nearer.
@@ -65,6 +71,8 @@ type member struct {
 	// Closed when the process has ended; exit then says how.
 	ended chan struct{}
 	exit  string
+	// CPU time of the member's processes that have ended.
+	endedCPU time.Duration
 }
 
 // cluster is three members on loopback, or one.
@@ -77,6 +85,8 @@ type cluster struct {
 	roundTrip atomic.Int64
 	access    access
 	admin     *clientv3.Client
+	// Nil without TLS.
+	authority *authority
 	// Process id of the far member, for the relays.
 	farPid atomic.Int64
 }
@@ -91,11 +101,10 @@ func startCluster(ctx context.Context, config clusterConfig) (*cluster, error) {
 	c.roundTrip.Store(int64(config.distance))
 	err = c.chooseAddresses()
 	if err == nil && c.secure {
-		c.access.Authority = filepath.Join(folder, authorityFile)
-		err = writeCertificates(folder)
+		err = c.writeCertificates()
 	}
-	if c.mutualTLS {
-		c.access.Certificate, c.access.Key = filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile)
+	if err == nil && c.tokenMethod != "" {
+		err = c.tokenMethod.writeKey(filepath.Join(folder, tokenKeyFile))
 	}
 	if err == nil {
 		err = c.startAll(ctx)
@@ -149,18 +158,29 @@ func (c *cluster) url(address string) string {
 
 func (c *cluster) dataFolder(m *member) string { return filepath.Join(c.folder, m.name) }
 
+// etcdIdentity returns the flags that etcd and `etcdutl snapshot restore` must agree on.
+func (c *cluster) etcdIdentity(m *member) []string {
+	var peers []string
+	for _, other := range c.members {
+		peers = append(peers, other.name+"="+c.url(other.peer))
+	}
+	return []string{"--name", m.name, "--initial-cluster", strings.Join(peers, ","), "--initial-advertise-peer-urls", c.url(m.peer)}
+}
+
+func (c *cluster) etcdFlags(m *member) []string {
+	return append(c.etcdIdentity(m), "--listen-client-urls", c.url(m.client), "--advertise-client-urls", c.url(m.client),
+		"--listen-peer-urls", c.url(m.peerListen), "--listen-metrics-urls", "http://"+m.metrics, "--log-level", "error")
+}
+
 func (c *cluster) commandLine(m *member) []string {
-	var line, peers []string
-	switch c.system {
-	case etcdSystem:
-		for _, other := range c.members {
-			peers = append(peers, other.name+"="+c.url(other.peer))
-		}
-		line = []string{c.binary, "--name", m.name, "--initial-cluster", strings.Join(peers, ","),
-			"--listen-client-urls", c.url(m.client), "--advertise-client-urls", c.url(m.client),
-			"--listen-peer-urls", c.url(m.peerListen), "--initial-advertise-peer-urls", c.url(m.peer),
-			"--listen-metrics-urls", "http://" + m.metrics, "--log-level", "error"}
-	case setstoneSystem:
+	var line []string
+	switch {
+	case c.system == etcdSystem:
+		line = append([]string{c.binary}, c.etcdFlags(m)...)
+	case c.asEtcd:
+		line = append([]string{c.binary, "etcd"}, c.etcdFlags(m)...)
+	default:
+		var peers []string
 		for _, other := range c.members {
 			peers = append(peers, other.peer)
 		}
@@ -182,12 +202,15 @@ func (c *cluster) commandLine(m *member) []string {
 	}
 	line = append(line, "--data-dir", c.dataFolder(m), "--quota-backend-bytes", quota)
 	if c.secure {
-		certificate, key := filepath.Join(c.folder, certificateFile), filepath.Join(c.folder, keyFile)
+		certificate, key := c.authority.files(memberName)
 		line = append(line, "--cert-file", certificate, "--key-file", key, "--peer-cert-file", certificate,
 			"--peer-key-file", key, "--peer-trusted-ca-file", c.access.Authority, "--peer-client-cert-auth")
 	}
 	if c.mutualTLS {
 		line = append(line, "--trusted-ca-file", c.access.Authority, "--client-cert-auth")
+	}
+	if c.tokenMethod != "" {
+		line = append(line, "--auth-token", fmt.Sprintf("jwt,sign-method=%s,priv-key=%s", c.tokenMethod, filepath.Join(c.folder, tokenKeyFile)))
 	}
 	return append(line, c.flags...)
 }
@@ -217,6 +240,7 @@ func (c *cluster) start(m *member, flags ...string) error {
 	go func() {
 		command.Wait()
 		m.exit = command.ProcessState.String()
+		m.endedCPU += cpuTimeOfEnded(command.ProcessState)
 		close(ended)
 	}()
 	return nil
@@ -419,6 +443,15 @@ func (c *cluster) cpuTime() (total time.Duration, err error) {
 		total += used
 	}
 	return total, nil
+}
+
+// lifetimeCPU returns the CPU time of all processes that the member has had, also if none is running.
+func (m *member) lifetimeCPU() (time.Duration, error) {
+	if isClosed(m.ended) {
+		return m.endedCPU, nil
+	}
+	used, err := cpuTime(m.process.Pid)
+	return m.endedCPU + used, err
 }
 
 func (m *member) metric(ctx context.Context, name string) (float64, error) {

@@ -22,8 +22,9 @@ const (
 // benchmark holds the flags and the results of a comparison.
 type benchmark struct {
 	setup
-	etcd, rustLoad, cgroup, backupTo       string
-	quick, floor, limited                  bool
+	plan
+	rustLoad, cgroup, backupTo             string
+	floor, limited                         bool
 	duration                               time.Duration
 	modestRate, largeKeys, largeValueBytes int
 	podMegabytes, nodes, heldCandidate     int
@@ -35,10 +36,9 @@ type benchmark struct {
 func compare(ctx context.Context, arguments []string) error {
 	b := benchmark{results: results{}}
 	flags := flag.NewFlagSet("run", flag.ExitOnError)
-	flags.StringVar(&b.etcd, "etcd", "", "`folder` with etcd's binary; if empty, only Setstone is measured")
+	b.addFlags(flags)
 	flags.StringVar(&b.rustLoad, "rust-load", "", "`binary` of the example load in tests/clients")
 	flags.StringVar(&b.cgroup, "cgroup", "", "`folder` of a cgroup whose children can have a memory limit (default: the caller's)")
-	flags.BoolVar(&b.quick, "quick", false, "use tiny stores, short rows and one round, to test the benchmark")
 	flags.BoolVar(&b.floor, "floor", false, "give Setstone one member, to measure what a call costs without replication")
 	flags.BoolVar(&b.limited, "limited", false, "give the keys of Setstone a limit, which they never reach")
 	flags.IntVar(&b.modestRate, "modest-rate", 400, "`calls` per second of the client that measures latency")
@@ -49,31 +49,28 @@ func compare(ctx context.Context, arguments []string) error {
 	flags.IntVar(&b.heldCandidate, "held-candidate", 0, "`number` of nodes with which kubernetes/nodes-held begins its long trials (default: search)")
 	flags.StringVar(&b.backupTo, "backup-to", "", "`folder` for the uploads of the row backup (default: beside the data)")
 	jsonFile := flags.String("json-file", "", "`file` that gets the figures of each round")
-	rounds := flags.Int("rounds", 0, "`number` of rounds (default 3)")
 	seconds := flags.Float64("seconds", 0, "least `time` for which a row measures (default 5)")
-	only := flags.String("only", "", "run the rows whose id contains one of these `texts`, separated by commas")
-	list := flags.Bool("list", false, "list the rows")
 	if err := b.parse(flags, arguments); err != nil {
 		return err
 	}
-	if *rounds < 0 || *seconds < 0 || b.heldCandidate < 0 || min(b.modestRate, b.podMegabytes, b.nodes) < 1 {
+	if b.rounds < 0 || *seconds < 0 || b.heldCandidate < 0 || min(b.modestRate, b.podMegabytes, b.nodes) < 1 {
 		return errors.New("--rounds, --seconds, --modest-rate, --pod-megabytes, --nodes and --held-candidate must be positive")
 	}
 	if b.scaled(b.largeKeys) < 100 || b.largeValueBytes < 1 {
 		return errors.New("--large-value must be positive, and --large-keys at least 100 (2500 with --quick)")
 	}
 	if b.quick {
-		*rounds, *seconds = cmp.Or(*rounds, 1), cmp.Or(*seconds, 0.5)
+		*seconds = cmp.Or(*seconds, 0.5)
 	}
 	b.duration = time.Duration(cmp.Or(*seconds, 5) * float64(time.Second))
-	rows, err := choose(b.rows(), *only)
+	rows, err := choose(b.rows(), b.only)
 	if err != nil {
 		return err
 	}
-	if *only == "" && b.quick {
+	if b.only == "" && b.quick {
 		rows = b.rows()
 	}
-	if *list {
+	if b.list {
 		for _, r := range rows {
 			fmt.Printf("%-32s%s\n", r.id, r.name)
 		}
@@ -82,7 +79,7 @@ func compare(ctx context.Context, arguments []string) error {
 	if _, err := b.setstoneConfig(); err != nil {
 		return err
 	}
-	b.runRounds(ctx, rows, cmp.Or(*rounds, 3))
+	b.runRounds(ctx, rows, b.roundCount())
 	fmt.Print(b.results.tables(rows))
 	if b.floor {
 		fmt.Println("\nThese are floors: Setstone has one member, and etcd three.")

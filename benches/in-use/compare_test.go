@@ -94,6 +94,9 @@ func TestRowsAreChosenByID(t *testing.T) {
 	if chosen, err := choose(rows, "tls,ranges"); err != nil || len(chosen) != 3 {
 		t.Errorf("%d rows: %v", len(chosen), err)
 	}
+	if chosen, err := choose(rows, "^churn$,^tls-,-single$"); err != nil || len(chosen) != 5 {
+		t.Errorf("%d rows with anchors: %v", len(chosen), err)
+	}
 	if _, err := choose(rows, "ranges,typo"); err == nil {
 		t.Error("a text without a row was accepted")
 	}

@@ -12,7 +12,7 @@ import (
 func TestObjectsDifferAndCompressAsPodsDo(t *testing.T) {
 	seen := map[string]bool{}
 	for number := range 200 {
-		value := object(number/2, podBytes)
+		value := seededObject(number/2, podBytes, uint64(number))
 		var packed bytes.Buffer
 		writer, _ := flate.NewWriter(&packed, flate.BestSpeed)
 		writer.Write([]byte(value))

@@ -1,4 +1,4 @@
-// Command in-use compares Setstone with etcd under loads that resemble use, and soaks Setstone.
+// Command in-use compares Setstone with etcd under loads that resemble use and feature by feature, and soaks Setstone.
 // The script `run` builds and starts it; README.md describes the rows and the method.
 package main
 
@@ -33,16 +33,18 @@ func dispatch(ctx context.Context, arguments []string) error {
 		switch arguments[0] {
 		case "compare":
 			return compare(ctx, arguments[1:])
+		case "widths":
+			return widths(ctx, arguments[1:])
 		case "soak":
 			return soak(ctx, arguments[1:])
 		case "modest":
 			return serveModest(ctx, arguments[1:])
 		}
 	}
-	return errors.New("the first argument must be compare or soak; start this program with benches/in-use/run")
+	return errors.New("the first argument must be compare, widths or soak; start this program with benches/in-use/run")
 }
 
-// setup holds the flags that the benchmark and the soak share.
+// setup holds the flags that all commands share.
 type setup struct {
 	setstone string
 	flags    string
@@ -52,7 +54,7 @@ type setup struct {
 // parse adds the shared flags to a command's own, and reads all of them.
 func (s *setup) parse(flags *flag.FlagSet, arguments []string) error {
 	flags.StringVar(&s.setstone, "setstone", "target/release/setstone", "Setstone's `binary`")
-	flags.StringVar(&s.flags, "setstone-flags", "", "further `flags` of setstone serve, separated by spaces")
+	flags.StringVar(&s.flags, "setstone-flags", "", "further `flags` of Setstone's members, separated by spaces")
 	flags.StringVar(&s.data, "data", os.TempDir(), "`folder` on a disk in which the temporary data is kept")
 	if err := flags.Parse(arguments); err != nil {
 		return err

@@ -59,11 +59,13 @@ func (t *objectText) container() {
 }
 
 // object returns a value that resembles a pod, and compresses as pods do: to about a quarter. No value comes twice.
-func object(number, size int) string {
+func object(number, size int) string { return seededObject(number, size, rand.Uint64()) }
+
+func seededObject(number, size int, seed uint64) string {
 	t := objectText{
 		bytes:  make([]byte, 0, size+2<<10),
 		shared: rand.New(rand.NewPCG(uint64(number/replicas), 1)),
-		own:    rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
+		own:    rand.New(rand.NewPCG(seed, 2)),
 	}
 	t.add("\x0a\x09\x0a\x02v1\x12\x03Pod\x12", t.name(), "\x2a\x24")
 	t.id(t.own, 2)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -257,27 +256,4 @@ func (b *benchmark) addOperationRows(rows *rowList) {
 	rows.addMeasured("joining", busyJoinRow, large, b.measureJoinUnderLoad, "a member without data joins beside 128 writers")
 }
 
-// choose returns the rows whose id contains one of the texts, which are separated by commas.
-// A row GROUP/NAME needs a text that begins with its group.
-func choose(rows []row, texts string) ([]row, error) {
-	wanted := map[string]bool{}
-	for text := range strings.SplitSeq(texts, ",") {
-		found := false
-		for _, r := range rows {
-			group, _, isInGroup := strings.Cut(r.id, "/")
-			if strings.Contains(r.id, text) && (!isInGroup || strings.HasPrefix(text, group)) {
-				wanted[r.id], found = true, true
-			}
-		}
-		if !found {
-			return nil, fmt.Errorf("no row's id contains %q; --list shows the rows", text)
-		}
-	}
-	var chosen []row
-	for _, r := range rows {
-		if wanted[r.id] {
-			chosen = append(chosen, r)
-		}
-	}
-	return chosen, nil
-}
+func (r row) identifier() string { return r.id }

@@ -169,7 +169,6 @@ func (all results) json() ([]byte, error) {
 }
 
 func (all results) table(rows []row, kinds []rowKind, columns ...figure) string {
-	line := func(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 	var body strings.Builder
 	for _, r := range rows {
 		o := all[r.id]
@@ -185,7 +184,7 @@ func (all results) table(rows []row, kinds []rowKind, columns ...figure) string 
 				cells[index] = o.cell(column)
 			}
 		}
-		body.WriteString(line(append([]string{"`" + r.id + "`: " + r.name}, cells...)))
+		body.WriteString(markdownLine(append([]string{"`" + r.id + "`: " + r.name}, cells...)))
 	}
 	if body.Len() == 0 {
 		return ""
@@ -194,7 +193,13 @@ func (all results) table(rows []row, kinds []rowKind, columns ...figure) string 
 	for _, column := range columns {
 		head = append(head, headings[column])
 	}
-	return "\n" + line(head) + strings.Repeat("|---", len(head)) + "|\n" + body.String()
+	return "\n" + markdownHead(head) + body.String()
+}
+
+func markdownLine(cells []string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+func markdownHead(cells []string) string {
+	return markdownLine(cells) + strings.Repeat("|---", len(cells)) + "|\n"
 }
 
 func (o *outcomes) cell(column figure) string {

@@ -37,6 +37,23 @@ func cpuTime(pid int) (time.Duration, error) {
 	return time.Duration(used.Nano()), nil
 }
 
+func cpuTimeOfEnded(state *os.ProcessState) time.Duration {
+	return state.UserTime() + state.SystemTime()
+}
+
+// hasBusyThread returns whether a thread of a process runs, or waits for a processor or for the disk.
+func hasBusyThread(pid int) (bool, error) {
+	threads, err := threadsOf([]int{pid})
+	for _, thread := range threads {
+		// A thread that has ended meanwhile has no file, and is not busy.
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/stat", pid, thread))
+		if strings.Contains(string(stat), ") R ") || strings.Contains(string(stat), ") D ") {
+			return true, nil
+		}
+	}
+	return false, err
+}
+
 func residentBytes(pid int) (float64, error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -72,6 +73,23 @@ func parallel(ctx context.Context, count int, work func(ctx context.Context, ind
 	}
 	group.Wait()
 	return context.Cause(ctx)
+}
+
+// forEachIndex passes 0 to count-1 to work, on a limited number of goroutines. It stops at the first error.
+func forEachIndex(ctx context.Context, count, callers int, work func(index int) error) error {
+	var taken atomic.Int64
+	return parallel(ctx, min(count, callers), func(ctx context.Context, _ int) error {
+		for ctx.Err() == nil {
+			index := int(taken.Add(1)) - 1
+			if index >= count {
+				break
+			}
+			if err := work(index); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // alarm is a precise timer. Go's own timers wake an idle process up to a millisecond late, which is as long as

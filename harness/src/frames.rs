@@ -1,7 +1,6 @@
 //! Frames of HTTP/2, for clients that do what no library would.
 
-use tokio::io::AsyncReadExt as _;
-use tokio::net::TcpStream;
+use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// First bytes of every connection.
 pub const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -62,7 +61,7 @@ pub fn call(stream: u32, path: &str, request: &impl prost::Message) -> Vec<u8> {
 }
 
 /// Reads a frame. Returns its type, its stream and its payload.
-pub async fn read_frame(connection: &mut TcpStream) -> (u8, u32, Vec<u8>) {
+pub async fn read_frame(connection: &mut (impl AsyncRead + Unpin)) -> (u8, u32, Vec<u8>) {
     let mut head = [0; 9];
     connection.read_exact(&mut head).await.unwrap();
     let mut payload = vec![0; u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize];
@@ -71,7 +70,7 @@ pub async fn read_frame(connection: &mut TcpStream) -> (u8, u32, Vec<u8>) {
 }
 
 /// Reads frames until one of this type arrives. Returns its payload.
-pub async fn skip_to(connection: &mut TcpStream, kind: u8) -> Vec<u8> {
+pub async fn skip_to(connection: &mut (impl AsyncRead + Unpin), kind: u8) -> Vec<u8> {
     loop {
         let (found, _, payload) = read_frame(connection).await;
         if found == kind {

@@ -25,7 +25,7 @@ pub mod object_store;
 pub mod ports;
 mod process;
 pub mod releases;
-#[path = "../../src/core/status.rs"]
+#[path = "../../crates/base/src/status.rs"]
 #[allow(missing_docs)]
 pub mod status;
 pub mod usage;

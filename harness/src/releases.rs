@@ -1,13 +1,13 @@
-//! The released versions, from `tests/releases/list.txt`.
+//! The released versions, from `tests/fixtures/releases/list.txt`.
 //!
-//! A test that needs a fault or a behaviour of one release names its [`version`]. Other tests follow the list.
+//! Tests run only the binary of the [`last`] one. What the others have stored is beside the list.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::command::{command, succeeds};
 
-const LIST: &str = include_str!("../../tests/releases/list.txt");
+const LIST: &str = include_str!("../../tests/fixtures/releases/list.txt");
 
 /// A line of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ pub struct Release {
 impl Release {
     fn parse(line: &'static str) -> Self {
         let [commit, version, level] = line.split_whitespace().collect::<Vec<_>>()[..] else {
-            panic!("tests/releases/list.txt: {line:?} is not a commit, a version and a level");
+            panic!("tests/fixtures/releases/list.txt: {line:?} is not a commit, a version and a level");
         };
         Self { commit, version, level: level.parse().unwrap() }
     }
@@ -60,28 +60,10 @@ pub fn last() -> Release {
     all().pop().unwrap()
 }
 
-/// Returns the newest release with a lower level than the last one. An upgrade from it raises the level.
-#[must_use]
-pub fn last_of_lower_level() -> Release {
-    last_up_to_level(last().level - 1)
-}
-
-/// Returns the newest release that reads no level above this one.
-#[must_use]
-pub fn last_up_to_level(level: u32) -> Release {
-    all().into_iter().rfind(|release| release.level <= level).unwrap()
-}
-
-/// Returns the first release with this version.
-#[must_use]
-pub fn version(number: &str) -> Release {
-    since(number)[0]
-}
-
 /// Returns the first release with this version and all later ones.
 #[must_use]
 pub fn since(number: &str) -> Vec<Release> {
     let found: Vec<_> = all().into_iter().skip_while(|release| release.version != number).collect();
-    assert!(!found.is_empty(), "tests/releases/list.txt lacks the version {number}");
+    assert!(!found.is_empty(), "tests/fixtures/releases/list.txt lacks the version {number}");
     found
 }

@@ -53,7 +53,8 @@ impl Volume {
 
     /// Fills the remaining space, or at most `most` bytes of it.
     pub fn fill(&self, most: usize) {
-        let mut file = std::fs::File::create(self.root().join("filler")).unwrap();
+        let mut file =
+            std::fs::File::options().create(true).append(true).open(self.root().join("filler")).unwrap();
         let mut written = 0;
         for size in [1 << 20, 4 << 10, 1] {
             let block = vec![1; size];

@@ -40,7 +40,7 @@ image:
 # The chart refuses 0 with `whenScaled: Delete`. Without persistence, 0 loses all data.
 replicaCount: 3
 # Number of pods that found the cluster together. Never lower it. You need it only if the chart is rendered without access
-# to the cluster, as by Argo CD, and the pods lack the permissions of rbac.create or run version 0.2.
+# to the cluster, as by Argo CD, and the pods lack the permissions of rbac.create.
 initialReplicaCount: null
 
 # With OrderedReady each pod waits for the one before, so a pod on a lost node keeps later ones from being recreated.
@@ -276,7 +276,7 @@ service:
   sessionAffinityConfig: {}
   # PreferSameZone or PreferSameNode, or PreferClose before Kubernetes 1.34.
   trafficDistribution: ""
-  # SingleStack, PreferDualStack or RequireDualStack, also for the headless Service. Two families need version 0.4.
+  # SingleStack, PreferDualStack or RequireDualStack, also for the headless Service.
   ipFamilyPolicy: ""
   annotations: {}
   headless:

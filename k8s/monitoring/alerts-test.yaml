@@ -137,11 +137,6 @@ tests:
       - {series: 'setstone_build_info{job="recovered", instance="1"}', values: 1x9}
       - {series: 'etcd_server_has_leader{job="recovered", instance="1"}', values: 0x9}
       - {series: 'setstone_cluster_id{job="recovered", instance="1", cluster_id="o"}', values: 1x9}
-      - {series: 'setstone_build_info{job="rollout", instance="0"}', values: 1x9}
-      - {series: 'etcd_server_has_leader{job="rollout", instance="0"}', values: 1x9}
-      - {series: 'setstone_build_info{job="rollout", instance="1"}', values: 1x9}
-      - {series: 'etcd_server_has_leader{job="rollout", instance="1"}', values: 0x9}
-      - {series: 'setstone_cluster_id{job="rollout", instance="1", cluster_id="u"}', values: 1x9}
     promql_expr_test:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 5m
@@ -446,7 +441,7 @@ tests:
           - exp_labels: {job: old, severity: critical}
             exp_annotations:
               summary: The cluster old does not follow its source, because it may have the only copy of some writes.
-              description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster. Before 0.6.0, these are `setstone migrate --overwrite` and `setstone migrate --promote --force`.
+              description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
 
   - name: a certificate of a year has 14 days left after an hour, and is replaced after two
     interval: 1m

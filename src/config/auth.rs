@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use super::duration;
-use crate::core::limits;
+use crate::limits;
 
 /// How users authenticate, once authentication is enabled.
 #[derive(Clone, Debug, PartialEq, Eq)]

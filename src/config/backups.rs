@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Place;
-use crate::core::limits;
+use crate::limits;
 
 /// Backups that the members make by themselves.
 ///

@@ -9,7 +9,7 @@ const LONGEST: Duration = Duration::from_nanos(i64::MAX as u64);
 ///
 /// # Errors
 /// The text has no number or an unknown unit, or is negative or too long.
-pub(crate) fn parse(text: &str) -> Result<Duration, String> {
+pub fn parse(text: &str) -> Result<Duration, String> {
     let wrong = || format!("not a duration: {text:?}; use a value such as 500ms, 5s, 1h30m or 7d");
     let is_digit = |c: char| c.is_ascii_digit() || c == '.';
     let whole = text.trim().strip_prefix('+').unwrap_or(text.trim());

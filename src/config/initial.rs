@@ -1,7 +1,7 @@
 //! The initial cluster of `setstone etcd`: its founders, and the rules for members that are added or removed
 //! later.
 
-use crate::core::limits;
+use crate::limits;
 
 /// An initial cluster, as etcd's flags describe it.
 #[derive(Clone, Debug, PartialEq, Eq)]

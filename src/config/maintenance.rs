@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Backups;
-use crate::core::limits;
+use crate::limits;
 
 /// Settings for disk space, compaction, consistency checks and backups.
 #[derive(Clone, Debug, PartialEq, Eq)]

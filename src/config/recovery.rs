@@ -2,24 +2,24 @@
 
 use std::time::Duration;
 
-use crate::core::backups::folder::Wanted;
+use crate::backups::folder::Wanted;
 
 /// What the members do in the folder of backups, beside making one now and then.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Keeping {
+pub struct Keeping {
     /// Whether the leader uploads the changes between full backups.
-    pub(crate) changes: bool,
+    pub changes: bool,
     /// Whether plain full backups are compressed.
-    pub(crate) compresses: bool,
+    pub compresses: bool,
     /// Time that stays reachable.
-    pub(crate) keep_for: Option<Duration>,
+    pub keep_for: Option<Duration>,
     /// A time to keep that was ignored, and the longer interval between backups.
-    pub(crate) too_short: Option<(Duration, Duration)>,
+    pub too_short: Option<(Duration, Duration)>,
 }
 
 impl Keeping {
     /// Returns why the time to keep is ignored, if it is.
-    pub(crate) fn mistake(&self) -> Option<String> {
+    pub fn mistake(&self) -> Option<String> {
         let (age, every) = self
             .too_short
             .map(|(age, every)| (humantime::format_duration(age), humantime::format_duration(every)))?;
@@ -31,14 +31,14 @@ impl Keeping {
 
 /// How a new cluster starts from its seed.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Seeding {
-    pub(crate) wanted: Wanted,
+pub struct Seeding {
+    pub wanted: Wanted,
     /// Whether a folder without backups founds an empty cluster.
-    pub(crate) may_be_empty: bool,
+    pub may_be_empty: bool,
     /// Whether the revision jumps ahead. With `None`, it does unless the cluster follows another one, or takes over.
-    pub(crate) jumps: Option<bool>,
+    pub jumps: Option<bool>,
     /// Whether the cluster starts as a standby, with or without a seed.
-    pub(crate) is_standby: bool,
+    pub is_standby: bool,
     /// Whether the seed is the database of an etcd in the data directory, which the cluster continues.
-    pub(crate) is_takeover: bool,
+    pub is_takeover: bool,
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::core::limits;
+use crate::limits;
 
 /// Times from which on the log names a request as slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
-//! TLS settings of a node's ports. [`crate::core::transport::tls`] defines their parts.
+//! TLS settings of a node's ports. [`crate::transport::tls`] defines their parts.
 
 use super::{AuthConfig, Cluster};
-use crate::core::transport::tls::{Identity, Tls};
+use crate::transport::tls::{Identity, Tls};
 
 /// TLS settings for connections between members. Members authenticate each other with certificates. A
 /// certificate is valid only for the pods whose names it contains.
@@ -47,7 +47,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::core::transport::tls::KeyPair;
+    use crate::transport::tls::KeyPair;
 
     #[test]
     fn members_show_certificates_unless_etcds_flags_say_otherwise() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::Maintenance;
-use crate::core::limits;
+use crate::limits;
 
 /// Settings that rarely need a change.
 #[derive(Clone, Debug)]

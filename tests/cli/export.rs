@@ -1,4 +1,6 @@
-//! `ls`, `export` and `import`.
+//! `ls`, `export` and `import`, and the long lists of `get`.
+
+use std::io::Read as _;
 
 use serde_json::json;
 
@@ -169,4 +171,48 @@ fn neither_a_compaction_nor_a_closed_pipe_passes_for_the_end() {
             assert!(command == "ls" || text.lines().last().unwrap().contains("incomplete"));
         }
     }
+}
+
+#[test]
+fn a_long_list_is_the_same_in_pages_and_one_large_value_adds_only_its_size() {
+    let small = lines((0..2_500).map(|n| format!("k/{n:04}")), "v");
+    let member = filled(&format!("{small}{}", lines(["k/0007x"], &"x".repeat(60_000))));
+    let table = member.must("get --prefix k/");
+    assert!(table.len() < 2_502 * 60 + 60_000, "{} bytes", table.len());
+    assert_eq!(table.lines().count(), 2_503);
+    for form in ["", " --json", " --value-only", " --keys-only --json"] {
+        for limit in [0, 1_000, 1_001, 2_501, 2_502] {
+            // A serializable read is one call.
+            let command = format!("get --prefix k/ --limit {limit}{form}");
+            assert!(member.must(&command) == member.must(&format!("{command} --serializable")), "{command}");
+        }
+    }
+    let document = member.must("get --prefix k/ --limit 1200 --json");
+    let parsed: serde_json::Value = serde_json::from_str(&document).unwrap();
+    assert!(format!("{parsed}\n") == document);
+    assert_eq!((&parsed["count"], &parsed["more"]), (&json!(2_501), &json!(true)));
+}
+
+#[test]
+fn a_list_that_is_read_slowly_shows_one_revision_or_says_that_it_is_incomplete() {
+    // The first call alone fills the pipe.
+    let member = filled(&lines((0..1_100).map(|n| format!("k/{n:04}")), &"v".repeat(500)));
+    let read_around = |form: &[&str], change: &dyn Fn()| {
+        let mut command = setstone(&["get", "--prefix", "k/", "--endpoints", &member.endpoint]);
+        let mut reader = command.args(form).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        change();
+        reader.wait_with_output().unwrap()
+    };
+    let before = member.must("get --prefix k/");
+    assert!(stdout(&read_around(&[], &|| drop(member.must("del k/1050")))) == &before[1..]);
+
+    let compact = || {
+        let revision = json(&member.run(&["put", "other", "1", "--json"]))["header"]["revision"].clone();
+        member.must(&format!("compact {revision}"));
+    };
+    let cut = read_around(&[], &compact);
+    assert_eq!(code(&cut), 1);
+    assert!(stderr(&cut).contains("incomplete after 1000 keys"), "{}", stderr(&cut));
+    assert_eq!(stdout(&read_around(&["-w", "simple"], &compact)).lines().count(), 2 * 1_099);
 }

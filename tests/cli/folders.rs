@@ -1,4 +1,4 @@
-//! Folders of backups on a real file system, with the commands, flags and signals around them. `src/lab/stories/uploads`
+//! Folders of backups on a real file system, with the commands, flags and signals around them. `src/stories/uploads`
 //! has what needs time.
 
 use super::changes::{Folder, write};
@@ -124,7 +124,7 @@ fn a_cluster_that_followed_another_one_returns_as_its_follower() {
     write(&old, "put a 2");
     let target = folder.member(&["--seed", &folder.path]);
     assert_ne!(code(&target.run(&["put", "a", "both"])), 0);
-    target.must(&format!("migrate --from {} --promote", old.endpoint));
+    target.must(&format!("standby promote --from {}", old.endpoint));
     assert_eq!(target.must("get a --value-only"), "2");
     folder.reaches(write(&target, "put a 3"));
     write(&Member::start(&["--memory", "--seed", &folder.path]), "put a 4");
@@ -159,7 +159,7 @@ fn write_month(folder: &Folder, backup: &str) -> i64 {
             string::encode(1, &name, &mut piece);
             for revision in from + 1..=to {
                 let (key, value) = (format!("key-{}", revision % 1_000).into(), vec![7; 256].into());
-                let change = setstone::proto::content::Change {
+                let change = setstone_base::proto::content::Change {
                     revision,
                     create_revision: revision,
                     version: 1,

@@ -1,4 +1,4 @@
-//! Files and lines that are too large are refused, in a short message.
+//! The encodings of files, and the limits of files and lines. A refusal is a short message.
 
 use super::*;
 
@@ -64,4 +64,50 @@ fn the_file_of_the_systems_authorities_has_a_limit() {
     let mut command = setstone(&["snapshot", "status", &format!("https://{}/backup", free_address())]);
     command.env("SSL_CERT_FILE", file.path());
     assert_refused(&run_with_input(&mut command, b""), "the limit is 16777216");
+}
+
+/// Returns a text in UTF-16, as Windows PowerShell saves it if the text starts with a byte order mark.
+fn utf16(text: &str) -> Vec<u8> {
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+#[test]
+fn a_file_that_is_no_text_is_refused_with_its_name_and_the_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("saved.txt").display().to_string();
+    let closed = free_address();
+    for command in [
+        "serve --memory --config".to_owned(),
+        "serve --memory --listen-client 127.0.0.1:0 --listen-admin none --root-password-file".to_owned(),
+        "etcd --config-file".to_owned(),
+        format!("get k --endpoints {closed} --user root --password-file"),
+        format!("txn --endpoints {closed}"),
+        format!("import --endpoints {closed}"),
+    ] {
+        for (content, cause) in [
+            (b"\n\xe4".to_vec(), "line 2: the text is not UTF-8"),
+            (utf16("#\n"), "line 1: the text starts with a zero byte, as UTF-16 without a byte order mark"),
+        ] {
+            std::fs::write(&file, content).unwrap();
+            let done = run(setstone(&[]).args(command.split(' ')).arg(&file).current_dir(&folder));
+            assert_refused(&done, &format!("{file}: {cause}"));
+        }
+    }
+}
+
+#[test]
+fn files_in_utf_16_mean_the_same_as_in_utf_8() {
+    let folder = tempfile::tempdir().unwrap();
+    let saved = |name: &str, text: &str| {
+        let path = folder.path().join(name);
+        std::fs::write(&path, utf16(&format!("\u{feff}{text}\r\n"))).unwrap();
+        path.display().to_string()
+    };
+    let password = saved("password", "päss ");
+    let settings = saved("settings", &format!("root-password-file = '{password}'\r\nbcrypt-cost = 4"));
+    let member = Member::start(&["--memory", "--config", &settings]);
+    let script = saved("script", "\r\nput k ä😀");
+    member.must(&format!("txn {script} --user root --password-file {password}"));
+    assert_eq!(stdout(&member.run(&["get", "k", "--value-only", "--user", "root:päss "])), "ä😀");
+    assert_refused(&output(&["etcd", "--config-file", &saved("etcd", "max-txn-ops: many")]), "max-txn-ops");
 }

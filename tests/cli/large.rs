@@ -4,11 +4,11 @@
 
 use bytes::Bytes;
 use harness::usage::peak;
-use setstone::backups::etcd::{Origin, Writer};
-use setstone::env::real_files::RealFiles;
-use setstone::env::{Files as _, files::Open};
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item};
+use setstone_backups::etcd::{Origin, Writer};
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::env::{Files as _, files::Open};
+use setstone_base::proto::content::item::Item as Kind;
+use setstone_base::proto::content::{Change, Head, Item};
 use sha2::{Digest as _, Sha256};
 
 use super::*;

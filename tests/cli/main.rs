@@ -32,8 +32,6 @@ mod expiry;
 mod export;
 mod export_large;
 mod folders;
-mod gap_copies;
-mod gaps;
 mod inputs;
 mod large;
 mod link;
@@ -56,6 +54,8 @@ mod strange;
 mod switchovers;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod too_old;
+mod ttl;
 mod upgrades;
 mod users;
 mod watching;
@@ -341,12 +341,8 @@ fn a_backup_replaces_what_was_written_since() {
     let refused = member.run(&["snapshot", "restore", damaged.to_str().unwrap(), "--yes"]);
     assert_eq!(code(&refused), 12, "{}", stderr(&refused));
     assert_eq!(stdout(&member.run(&["get", "new", "--value-only"])).trim(), "2");
-    // The leader raises the level a second after its start at the latest.
-    let restored = retry(Duration::from_secs(30), || {
-        let restored = member.run(&["snapshot", "restore", file, "--yes", "--json"]);
-        assert!(code(&restored) == 0 || stderr(&restored).contains("level 2"), "{}", stderr(&restored));
-        if code(&restored) == 0 { Ok(restored) } else { Err("the level stays") }
-    });
+    let restored = member.run(&["snapshot", "restore", file, "--yes", "--json"]);
+    assert_eq!(code(&restored), 0, "{}", stderr(&restored));
     let json: serde_json::Value = serde_json::from_slice(&restored.stdout).unwrap();
     assert_eq!((json["keys"].as_i64(), json["backup_revision"].as_i64()), (Some(1), Some(2)));
     assert!(json["header"]["revision"].as_i64() > Some(1_000_000_000), "{json}");

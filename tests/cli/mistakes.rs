@@ -194,7 +194,7 @@ fn a_denied_volume_names_its_owner_and_is_not_given_up() {
 
 #[test]
 fn a_partial_commit_is_called_damage_only_after_a_clean_stop() {
-    use ::setstone::storage::engine::{Batch, Engine as _, SledEngine};
+    use setstone_storage::engine::{Batch, Engine as _, SledEngine};
 
     for is_killed in [true, false] {
         let folder = tempfile::tempdir().unwrap();

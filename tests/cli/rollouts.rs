@@ -67,7 +67,8 @@ async fn upgrade_and_roll_back(has_users: bool) {
     let login: &[&str] = if has_users { &["-user", "root:secret"] } else { &[] };
     let mut client = Bystander::start(bystander::go(login).arg(format!("all={}", list(&clients)))).await;
 
-    let [old_level, newest] = [releases::last().level, setstone::identity::Level::NEWEST.0].map(u64::from);
+    let [old_level, newest] =
+        [releases::last().level, setstone_base::identity::Level::NEWEST.0].map(u64::from);
     for (what, program, reads) in [("the upgrade", new, newest), ("the rollback", &old, old_level)] {
         client.notices_nothing(what, async || machines.roll(&mut members, program, "1h").await).await;
         assert!(members.iter().all(|member| levels(member) == [old_level, reads]), "{what}");

@@ -17,7 +17,7 @@ fn words(line: &str) -> Vec<&str> {
 }
 
 fn follower(member: &Member, link: &Link, more: &[&str]) -> Process {
-    let arguments = ["migrate", "--standby", "--from", &link.address, "--endpoints", &member.endpoint];
+    let arguments = ["standby", "follow", "--from", &link.address, "--endpoints", &member.endpoint];
     Process::start(setstone(&arguments).args(more))
 }
 
@@ -28,8 +28,9 @@ impl Standby {
         Self { follower: follower(&member, &link, more), member, link }
     }
 
-    fn migrate(&self, flags: &str) -> Output {
-        self.member.run(&words(&format!("migrate --from {} {flags}", self.link.address)))
+    /// Runs a command with the link as its source.
+    fn with_source(&self, line: &str) -> Output {
+        self.member.run(&words(&format!("{line} --from {}", self.link.address)))
     }
 
     fn lag(&self) -> Value {
@@ -82,7 +83,9 @@ fn a_standby_takes_users_and_limits_and_is_promoted_without_a_loss() {
     source.must("compact 3 --user root:pw");
     // A source that answers is never given up.
     assert_eq!(
-        json(&standby.migrate("--promote --force --json --user root:own --from-user root:pw")),
+        json(
+            &standby.with_source("standby promote --force --yes --json --user root:own --from-user root:pw")
+        ),
         json!({ "revision": 3 })
     );
     assert_fails(&source.run(&words("put a late --user root:pw")), 1, "serves no keys until it follows\n");
@@ -100,7 +103,7 @@ fn an_empty_standby_stays_open_after_its_promotion() {
     let source = Member::start(&["--memory"]);
     let mut standby = Standby::start(Some(&source), &["--memory"], &[]);
     block_on(standby.follower.says("0 behind"));
-    assert_eq!(json(&standby.migrate("--promote --json")), json!({ "revision": 1 }));
+    assert_eq!(json(&standby.with_source("standby promote --json")), json!({ "revision": 1 }));
     block_on(standby.follower.says("it stays open"));
     assert_eq!(standby.member.must("put a first"), "written at revision 2\n");
 }
@@ -115,8 +118,8 @@ fn a_standby_follows_through_a_compaction_and_refuses_another_or_a_restored_clus
     standby.has("c", "kept");
     standby.link.lead_to(Some(&other.endpoint));
     standby.halts("and this cluster follows");
-    for flag in ["--check", "--cut-over", "--promote", "--ignore-leases"] {
-        assert_fails(&standby.migrate(flag), 1, "The cluster keeps its data");
+    for line in ["migrate --check", "migrate --cut-over", "standby promote", "migrate --ignore-leases"] {
+        assert_fails(&standby.with_source(line), 1, "The cluster keeps its data");
     }
     assert_eq!(standby.member.must("get a --value-only --serializable"), "one");
 
@@ -134,7 +137,10 @@ fn a_standby_follows_through_a_compaction_and_refuses_another_or_a_restored_clus
     source.must(&format!("snapshot save {backup}"));
     source.must(&format!("snapshot restore {backup} --yes"));
     standby.halts("restored or recovered");
-    assert_eq!(json(&standby.migrate("--promote --force --json"))["revision"], 3_500_000_007_i64);
+    assert_eq!(
+        json(&standby.with_source("standby promote --force --yes --json"))["revision"],
+        3_500_000_007_i64
+    );
 }
 
 #[test]
@@ -171,11 +177,11 @@ fn a_standby_refuses_a_source_that_was_rolled_back() {
         }
         standby.follower = follower(&standby.member, &standby.link, &[]);
         standby.halts("has lost writes");
-        assert_fails(&standby.migrate("--promote"), 1, "up to revision 4, and all until 20");
+        assert_fails(&standby.with_source("standby promote"), 1, "up to revision 4, and all until 20");
         assert_eq!(standby.member.must("get a --value-only --serializable"), "lost");
         assert_eq!(code(&standby.member.run(&["get", "c", "--serializable"])), 3);
 
-        let overwritten = standby.migrate("--overwrite");
+        let overwritten = standby.with_source("migrate --overwrite");
         assert_eq!(code(&overwritten), 0, "{}", stderr(&overwritten));
         returned.must("put a again");
         standby.has("a", "again");
@@ -199,7 +205,7 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
     source.must("put a lost");
     standby.member.stop();
     standby.member = Member::start(&settings);
-    assert_fails(&standby.migrate("--promote --timeout 2s"), 1, "add --force");
+    assert_fails(&standby.with_source("standby promote --timeout 2s"), 1, "add --force");
 
     // This client has seen the lost revision, and has moved to the standby already.
     let watch = ["watch", "a", "--rev", "4", "--endpoints", &standby.member.endpoint];
@@ -207,12 +213,12 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
     until("it watches", || {
         (standby.member.process.metric("etcd_debugging_mvcc_watcher_total") > 0.0).then_some(())
     });
-    let promoted = json(&standby.member.run(&words("migrate --promote --force --json")));
+    let promoted = json(&standby.member.run(&words("standby promote --force --yes --json")));
     assert_eq!((&promoted["last_revision"], &promoted["revision"]), (&json!(2), &json!(2_500_000_002_i64)));
     let time = chrono::DateTime::parse_from_rfc3339(promoted["last_time"].as_str().unwrap()).unwrap();
     assert!(time.timestamp() >= later, "{promoted}");
     block_on(watcher.says("were compacted"));
-    assert_eq!(json(&standby.member.run(&words("migrate --promote --force --json"))), promoted);
+    assert_eq!(json(&standby.member.run(&words("standby promote --force --yes --json"))), promoted);
 
     standby.member.stop();
     let primary = Member::start(&settings);
@@ -220,95 +226,7 @@ fn a_forced_promotion_states_what_it_has_and_uses_no_revision_twice() {
     // The way back.
     let back = Standby::start(Some(&primary), &["--memory"], &[]);
     back.has("a", "one");
-    assert_eq!(json(&back.migrate("--promote --json"))["revision"], 2_500_000_003_i64);
-}
-
-/// Unpacks 0.4.0, the last release that keeps a standby's findings in leases.
-pub(super) fn release_with_notes(folder: &Path) -> std::path::PathBuf {
-    harness::releases::version("0.4.0").unpack(folder)
-}
-
-#[test]
-#[ignore = "slow and weekly upgrade: needs releases"]
-fn through_an_upgrade_a_standby_follows_and_a_halted_one_stays_halted() {
-    use harness::command::command;
-    let root = tempfile::tempdir().unwrap();
-    let path = |name: &str| root.path().join(name).display().to_string();
-    let (old, new) = (&*release_with_notes(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
-    let start = |program, name: &str, delay| {
-        Member::start_as(&mut command(
-            program,
-            &["serve", "--exit-with-stdin", "--data-dir", &path(name), "--level-delay", delay],
-        ))
-    };
-    let follow = |program, source: &Member, member: &Member| {
-        Process::start(&mut command(
-            program,
-            &["migrate", "--standby", "--from", &source.endpoint, "--endpoints", &member.endpoint],
-        ))
-    };
-    let lag = |member: &Member| json(&member.run(&["status", "--json"]))[0]["lag"].take();
-    let leases = |member: &Member| member.process.metric("setstone_leases");
-    start(old, "source", "1h").stop();
-    harness::files::copy(path("source").as_ref(), path("rolled-back").as_ref());
-    let (source, rolled_back) = (start(old, "source", "1h"), start(old, "rolled-back", "1h"));
-    let has_next_write = |program, member: &Member| {
-        let (_follower, value) = (follow(program, &source, member), source.must("put b next"));
-        assert_eq!(code(&source.run(&["put", "a", &value])), 0);
-        until_printed(&value, || member.run(&words("get a --value-only --serializable")));
-        until("it has caught up", || (lag(member)["revisions"] == 0).then_some(()));
-    };
-    let halted = start(old, "halted", "1h");
-    has_next_write(old, &halted);
-    block_on(follow(new, &rolled_back, &halted).says("gone back"));
-    halted.must(&format!("snapshot save {}", path("notes.db")));
-    halted.stop();
-
-    for (program, delay) in [(old, "1h"), (new, "1h"), (old, "1h"), (new, "0s")] {
-        let [following, halted] = ["following", "halted"].map(|name| start(program, name, delay));
-        let has_notes = delay != "0s";
-        until("the form of the level", || {
-            (has_notes || leases(&halted) + leases(&following) == 0.0).then_some(())
-        });
-        for follower in [old, new] {
-            has_next_write(follower, &following);
-            // This source continues the standby, so only the stored halt can refuse it.
-            block_on(follow(follower, &source, &halted).says("has lost writes"));
-            assert_eq!((lag(&halted)["halted"].take(), leases(&following) > 0.0), (json!(true), has_notes));
-        }
-        assert!(
-            stdout(&output(&["status", "--admin", &halted.admin])).starts_with("critical standby_halted")
-        );
-        if !has_notes {
-            block_on(follow(old, &rolled_back, &following).says("gone back"));
-            assert_eq!((lag(&following)["halted"].take(), leases(&following)), (json!(true), 0.0));
-        }
-        following.stop();
-        halted.stop();
-    }
-    assert_eq!(lag(&start(new, "halted", "0s"))["halted"], true, "after a restart at level 5");
-    assert_eq!(leases(&Member::start(&["--data-dir", &path("seeded"), "--seed", &path("notes.db")])), 0.0);
-}
-
-#[test]
-#[ignore = "slow and weekly upgrade: needs releases"]
-fn through_an_upgrade_an_old_standby_takes_only_the_place_of_a_primary() {
-    let root = tempfile::tempdir().unwrap();
-    let old = Member::start_as(&mut harness::command::command(
-        &*release_with_notes(root.path()),
-        &["serve", "--exit-with-stdin", "--memory"],
-    ));
-    let primary = Member::start(&["--memory"]);
-    primary.must("put a one");
-    let standby = Standby::start(Some(&primary), &["--memory"], &[]);
-    standby.has("a", "one");
-    let cut_over =
-        |source: &Member| old.run(&["migrate", "--cut-over", "--stop-writes", "--from", &source.endpoint]);
-    assert_fails(&cut_over(&standby.member), 1, "the source is no primary");
-    let done = cut_over(&primary);
-    assert!(code(&done) == 0 && stderr(&done).contains("this cluster is below level 5"), "{done:?}");
-    assert_fails(&primary.run(&words("put a late")), 1, "corrupt cluster");
-    assert_fails(&standby.migrate("--promote"), 1, "CORRUPT");
+    assert_eq!(json(&back.with_source("standby promote --json"))["revision"], 2_500_000_003_i64);
 }
 
 #[test]
@@ -332,7 +250,7 @@ fn commands_that_keep_a_lease_or_listen_outlast_a_switchover() {
     source.must("lease grant 12 --id 7");
     let mut keeper = start("lease keep-alive 7", "keepalived");
 
-    assert_eq!(code(&standby.migrate("--promote")), 0);
+    assert_eq!(code(&standby.with_source("standby promote")), 0);
     assert_eq!(probes(), [503, 200]);
     for command in [&mut keeper, &mut listener] {
         block_on(command.says("no longer the primary"));

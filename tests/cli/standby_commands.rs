@@ -151,7 +151,7 @@ fn a_flag_allows_stale_reads() {
 fn through_an_upgrade_nothing_is_recorded_or_refused_below_level_6() {
     let root = tempfile::tempdir().unwrap();
     let (old, new) =
-        (harness::releases::version("0.7.0").unpack(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
+        (harness::releases::last().unpack(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
     let start = |program: &Path| {
         let mut serve =
             harness::command::command(program, &["serve", "--exit-with-stdin", "--initial-role=standby"]);
@@ -179,8 +179,7 @@ fn through_an_upgrade_nothing_is_recorded_or_refused_below_level_6() {
 #[ignore = "slow and weekly upgrade: needs releases"]
 fn through_an_upgrade_the_commands_of_0_7_0_work_at_level_6_and_record_nothing() {
     let (root, (east, west)) = (tempfile::tempdir().unwrap(), pair());
-    let (old, file) =
-        (harness::releases::version("0.7.0").unpack(root.path()), root.path().join("backup.db"));
+    let (old, file) = (harness::releases::last().unpack(root.path()), root.path().join("backup.db"));
     west.must(&format!("snapshot save {}", file.display()));
     for line in [
         &*format!("snapshot status {} --compare", file.display()),

@@ -3,7 +3,7 @@
 //! `STANDBY_NODES` (default 500) and `STANDBY_SECONDS` (default 35) change the load.
 
 use setstone::client::{Client, Compact, Options, Put, Remote, Watch, Watched};
-use setstone::playground::{self, Playground};
+use setstone_playground::{self as playground, Playground};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::link::Link;

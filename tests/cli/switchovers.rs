@@ -11,7 +11,7 @@ use harness::certificates::{Authority, Wanted};
 use harness::command::{run_async, succeeds};
 use harness::waiting::{self, eventually, soon};
 use setstone::client::{Client, Credentials, Lock, Options, Put, Remote, txn};
-use setstone::playground::Playground;
+use setstone_playground::Playground;
 use tokio::task::block_in_place;
 
 use super::changes::Folder;
@@ -71,8 +71,8 @@ impl Region {
         setstone(&[arguments, &["--user", "root:pw", "--endpoints", &endpoints]].concat())
     }
 
-    fn migrate(&self, source: &Self, action: &str) -> Command {
-        self.command(&["migrate", action, "--from", &source.link.address, "--from-user", "root:pw"])
+    fn standby(&self, source: &Self, action: &str) -> Command {
+        self.command(&["standby", action, "--from", &source.link.address, "--from-user", "root:pw"])
     }
 
     async fn must(&self, arguments: &[&str]) {
@@ -123,7 +123,7 @@ async fn switch(regions: &[Region; 2], round: usize, log: &RefCell<Vec<Written>>
     old.must(&["user", "add", &format!("user-{round}:pw")]).await;
     old.must(&["user", "delete", &format!("user-{}", round - 1)]).await;
     let (before, began) = (log.borrow().len() - 1, Instant::now());
-    let promoted = run_async(new.migrate(old, "--promote")).await;
+    let promoted = run_async(new.standby(old, "promote")).await;
     let took = began.elapsed();
     assert!(code(&promoted) == 0 && !stderr(&promoted).contains(COPY), "{promoted:?}");
     eventually("the new primary accepts a write", || log.borrow().last().unwrap().region == round % 2).await;
@@ -187,7 +187,7 @@ async fn ten_switchovers_lose_nothing_copy_nothing_and_pause_writes_briefly() {
     east.fill(values).await;
     east.must(&["user", "add", "user-0:pw"]).await;
     let mut followers =
-        [(east, west), (west, east)].map(|(to, from)| Process::start(&mut to.migrate(from, "--standby")));
+        [(east, west), (west, east)].map(|(to, from)| Process::start(&mut to.standby(from, "follow")));
     followers[1].patience = LONGEST;
     followers[1].says(" 0 behind").await;
     let copies = || followers.each_ref().map(|follower| follower.log().matches(COPY).count());
@@ -261,9 +261,9 @@ impl<'a> Certified<'a> {
     }
 
     /// Returns the command with the credentials that the chart gives a follower with `standby.certSecret`.
-    fn migrate(&self, source: &Self, action: &str) -> Command {
+    fn standby(&self, source: &Self, action: &str) -> Command {
         self.command(&format!(
-            "migrate {action} --cert store.crt --key store.key --user root:{} \
+            "standby {action} --cert store.crt --key store.key --user root:{} \
              --from https://{} --from-cacert ca.crt --from-cert root.crt --from-key root.key",
             self.password, source.member.endpoint
         ))
@@ -280,12 +280,12 @@ impl<'a> Certified<'a> {
 fn a_follower_with_a_certificate_keeps_its_access_when_the_users_are_replaced() {
     let files = certificates();
     let [east, west] = ["primary", "standby"].map(|role| Certified::start(files.path(), role));
-    let follower = Process::start(&mut west.migrate(&east, "--standby"));
+    let follower = Process::start(&mut west.standby(&east, "follow"));
     west.receives(&east, "loaded");
     assert_fails(&run(&mut west.as_root("get key --user root:standby")), 1, "password");
     west.receives(&east, "followed");
     drop(follower);
-    let _follower = Process::start(&mut west.migrate(&east, "--standby"));
+    let _follower = Process::start(&mut west.standby(&east, "follow"));
     west.receives(&east, "restarted");
 }
 
@@ -294,10 +294,10 @@ fn regions_with_certificates_switch_over_and_back() {
     let files = certificates();
     let [east, west] = ["primary", "standby"].map(|role| Certified::start(files.path(), role));
     let _followers =
-        [(&west, &east), (&east, &west)].map(|(to, from)| Process::start(&mut to.migrate(from, "--standby")));
+        [(&west, &east), (&east, &west)].map(|(to, from)| Process::start(&mut to.standby(from, "follow")));
     west.receives(&east, "loaded");
     for (old, new, value) in [(&east, &west, "there"), (&west, &east, "back")] {
-        succeeds(&mut new.migrate(old, "--promote"));
+        succeeds(&mut new.standby(old, "promote"));
         assert_fails(&run(&mut old.as_root("put key late")), 1, " follows");
         old.receives(new, value);
     }

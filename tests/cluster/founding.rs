@@ -8,11 +8,11 @@ use harness::command::succeeds;
 use harness::waiting::{DEADLINE, LOOK, until};
 use setstone::Config;
 use setstone::client::Client;
+use setstone::client::Put;
 use setstone::config::Data;
-use setstone::env::real_files::RealFiles;
-use setstone::identity::{IdentityFile, Level, Ordinal};
-use setstone::mvcc::command::Put;
-use setstone::playground::{PodManagement, WhenScaled};
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::identity::{IdentityFile, Level, Ordinal};
+use setstone_playground::{PodManagement, WhenScaled};
 use tokio::time::Instant;
 
 use super::load::Load;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use harness::command::{command, run, succeeds};
 use harness::waiting::{DEADLINE, LOOK};
+use setstone::client::Put;
 use setstone::client::{Client, Consistency};
-use setstone::mvcc::command::Put;
 use tokio::time::Instant;
 
 use super::world::{World, range};

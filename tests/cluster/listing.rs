@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
-use setstone::env::Names;
-use setstone::env::real_names::Dns;
-use setstone::limits::LONE_VOTER_PATIENCE;
-use setstone::mvcc::command::Put;
-use setstone::playground::{DnsMode, Status};
+use setstone::client::Put;
+use setstone_base::env::Names;
+use setstone_base::env::real_names::Dns;
+use setstone_base::limits::LONE_VOTER_PATIENCE;
+use setstone_playground::{DnsMode, Status};
 use tokio::time::Instant;
 
 use super::founding::one_cluster;

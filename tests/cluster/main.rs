@@ -54,8 +54,8 @@ use harness::usage::{cpu, resident};
 use harness::waiting::until;
 use harness::{Signal, signal_to};
 use load::Load;
+use setstone::client::Put;
 use setstone::client::{Client, Consistency};
-use setstone::mvcc::command::Put;
 use tokio::time::Instant;
 use world::{World, prefix, range};
 
@@ -79,7 +79,7 @@ async fn killed_and_restarted_pods_lose_nothing() {
         let before = world.pod(ordinal);
         let begin = Instant::now();
         world.playground.restart(ordinal).await.unwrap();
-        let moved = |pod: &setstone::playground::PodStatus| pod.ready && pod.uid != before.uid;
+        let moved = |pod: &setstone_playground::PodStatus| pod.ready && pod.uid != before.uid;
         world
             .playground
             .wait_until(harness::waiting::DEADLINE, |s| s.pod(ordinal).is_some_and(moved))
@@ -161,7 +161,7 @@ async fn an_idle_cluster_is_cheap_and_all_killed_at_once_lose_nothing() {
     for pid in &pids {
         signal_to(*pid, Signal::KILL);
     }
-    let again = |status: &setstone::playground::Status| {
+    let again = |status: &setstone_playground::Status| {
         status.is_ready() && status.pods.iter().all(|pod| pod.pid.is_some_and(|pid| !pids.contains(&pid)))
     };
     world.playground.wait_until(harness::waiting::DEADLINE, again).await.unwrap();

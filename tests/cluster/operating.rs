@@ -4,10 +4,10 @@ use std::io::Write as _;
 
 use harness::command::{code, run, said};
 use harness::waiting::until;
+use setstone::Error;
 use setstone::client::Client;
-use setstone::error::Error;
-use setstone::identity::{NodeId, Ordinal};
-use setstone::mvcc::command::Put;
+use setstone::client::Put;
+use setstone_base::identity::{NodeId, Ordinal};
 
 use super::world::{World, status_of};
 

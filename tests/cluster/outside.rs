@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
-use setstone::mvcc::command::Put;
-use setstone::playground::{ApiMode, DnsMode, Status};
+use setstone::client::Put;
+use setstone_playground::{ApiMode, DnsMode, Status};
 use tokio::time::Instant;
 
 use super::load::Load;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use harness::waiting::{DEADLINE, until};
 use harness::{Signal, signal_to};
+use setstone::client::Put;
 use setstone::client::{Client, Consistency};
-use setstone::identity::Ordinal;
-use setstone::mvcc::command::Put;
-use setstone::playground::{DnsMode, OrphanStatus, PodManagement, Status, WhenScaled};
+use setstone_base::identity::Ordinal;
+use setstone_playground::{DnsMode, OrphanStatus, PodManagement, Status, WhenScaled};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 

@@ -4,10 +4,10 @@
 use harness::files::copy;
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
-use setstone::identity::Ordinal;
-use setstone::mvcc::KeyValue;
-use setstone::mvcc::command::Put;
-use setstone::playground::PodManagement;
+use setstone::client::Put;
+use setstone_base::identity::Ordinal;
+use setstone_mvcc::KeyValue;
+use setstone_playground::PodManagement;
 use tokio::time::Instant;
 
 use super::founding::one_cluster;

@@ -5,7 +5,7 @@
 use harness::bystander::{self, Bystander, Calls, PATIENCE};
 use harness::command::{command, run_async, said};
 use harness::waiting::Looks;
-use setstone::playground::Status;
+use setstone_playground::Status;
 
 use super::world::{World, status_of};
 use crate::support::{SETSTONE, measured_binary};

@@ -1,4 +1,4 @@
-//! Rolls three pods from a released version to this one and back, one after another, under a load that
+//! Rolls three pods from the last release to this one and back, one after another, under a load that
 //! checks every answer.
 //!
 //! The release is a binary outside the repository, which `.ci/releases` provides. The stores that the releases wrote
@@ -13,12 +13,12 @@ use harness::command::{command, succeeds};
 use harness::releases::{self, Release};
 use harness::waiting::{self, until};
 use rustix::process::Signal;
-use setstone::backups;
 use setstone::client::Client as _;
-use setstone::env::real_files::RealFiles;
-use setstone::identity::{Level, Ordinal};
-use setstone::mvcc::command::Put;
-use setstone::proto::content::item;
+use setstone::client::Put;
+use setstone_backups as backups;
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::identity::{Level, Ordinal};
+use setstone_base::proto::content::item;
 
 use super::backups::kill;
 use super::load::Load;
@@ -30,14 +30,8 @@ use crate::support::SETSTONE;
 
 /// Returns part of the message with which a release refuses a disk of the newest level, or `None` if it reads that level.
 fn refusal(release: Release) -> Option<String> {
-    match Level(release.level) {
-        Level::NEWEST => None,
-        Level::FIRST => {
-            Some(format!("format version {}; this version of setstone supports 1", Level::NEWEST.0))
-        }
-        Level(reads @ ..=3) => Some(format!("which reads up to level {reads}. Nothing was changed")),
-        Level(reads) => Some(format!("which reads levels 1 to {reads}. Nothing was changed")),
-    }
+    let reads = release.level;
+    (Level(reads) < Level::NEWEST).then(|| format!("which reads levels 1 to {reads}. Nothing was changed"))
 }
 
 fn decompress(archive: &Path) -> Vec<u8> {
@@ -54,11 +48,9 @@ pub struct Programs {
 }
 
 impl Programs {
-    pub fn unpack(release: Release) -> Self {
-        // A test may loop over releases, so its output must tell which one has failed.
-        println!("with the release {release}");
+    pub fn unpack() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let released = release.unpack(folder.path());
+        let released = releases::last().unpack(folder.path());
         Self { folder, released }
     }
 
@@ -94,7 +86,7 @@ fn write_program(path: &Path, bytes: &[u8]) {
 pub async fn replace(world: &World, ordinal: Ordinal) {
     let before = world.pod(ordinal);
     world.playground.restart(ordinal).await.unwrap();
-    let replaced = |pod: &setstone::playground::PodStatus| pod.ready && pod.uid != before.uid;
+    let replaced = |pod: &setstone_playground::PodStatus| pod.ready && pod.uid != before.uid;
     world.playground.wait_until(waiting::DEADLINE, |s| s.pod(ordinal).is_some_and(replaced)).await.unwrap();
 }
 
@@ -126,78 +118,30 @@ pub async fn at_level(world: &World, level: Level, newest: Level) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow and weekly upgrade: needs releases"]
-async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
-    roll(releases::last()).await;
-}
-
-/// Starts from the release before the last new level, so that the level does rise.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "slow and weekly upgrade: needs releases"]
-async fn a_rollout_from_the_release_before_can_be_taken_back_too() {
-    roll(releases::last_of_lower_level()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn rollouts_from_all_other_releases_can_be_taken_back_too() {
-    let with_own_test = [releases::last(), releases::last_of_lower_level()];
-    for release in releases::all().into_iter().filter(|release| !with_own_test.contains(release)) {
-        roll(release).await;
-    }
-}
-
-/// docs/upgrading.md recommends this flag. Its other way, the levels, is checked in each rollout.
-#[test]
-#[ignore = "weekly upgrade: needs all releases"]
-fn the_help_tells_the_two_releases_of_one_version_apart() {
-    for (level, has_flag) in [(2, false), (3, true)] {
-        let programs = Programs::unpack(releases::last_up_to_level(level));
-        let help = succeeds(&mut command(&programs.released, &["serve", "--help"]));
-        assert_eq!(help.contains("--backup-changes"), has_flag);
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn founders_of_two_versions_start_at_the_level_that_both_read() {
-    let new = Path::new(SETSTONE);
-    let [first, second, third] = [1, 2, 3].map(releases::last_up_to_level);
-    // A release before the third that coordinates the founders starts the cluster at the first level.
-    let mut cases = vec![(third, 0, 3), (third, 1, 3), (second, 1, 2), (first, 2, 1), (second, 0, 1)];
-    cases.extend(releases::since("0.3.0").into_iter().map(|release| (release, 0, release.level)));
-    for (release, old, level) in cases {
-        let programs = Programs::unpack(release);
+    let (programs, new) = (Programs::unpack(), Path::new(SETSTONE));
+    let level = Level(releases::last().level);
+    // Pod 0 coordinates the founders.
+    for old in [0, 1] {
         programs.choose_each([0, 1, 2].map(|at| if at == old { &*programs.released } else { new }), "1h");
         let world = World::with(&[], |options| options.binary = programs.current()).await;
         for ordinal in 0..3 {
             let put = Put { key: "k".into(), ..Put::default() };
             until("a write succeeds", async || world.member(ordinal).put(put.clone()).await.ok()).await;
             let version = world.member(ordinal).version().await.unwrap();
-            let reads = if ordinal == old { Level(release.level) } else { Level::NEWEST };
-            assert_eq!((version.level, version.newest_level), (Level(level), reads), "pod {ordinal}");
+            let reads = if ordinal == old { level } else { Level::NEWEST };
+            assert_eq!((version.level, version.newest_level), (level, reads), "pod {ordinal}");
         }
         world.stop().await;
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_mix_with_a_recent_release_survives_faults_under_either_leader() {
-    for release in releases::since("0.4.0") {
-        survive_faults_beside(release).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn a_mix_with_an_older_openraft_survives_faults_under_either_leader() {
-    survive_faults_beside(releases::version("0.3.0")).await;
-}
-
 /// In each mix, the new leader must find the end of a shorter log.
-async fn survive_faults_beside(release: Release) {
-    let programs = Programs::unpack(release);
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "weekly upgrade: needs releases"]
+async fn a_mix_with_the_release_survives_faults_under_either_leader() {
+    let programs = Programs::unpack();
     let (old, new) = (&*programs.released, Path::new(SETSTONE));
     for mix in [[old, new, new], [new, old, old]] {
         programs.choose_each(mix, "1h");
@@ -231,9 +175,11 @@ async fn lead(world: &World, ordinal: Ordinal) {
     .await;
 }
 
-/// Rolls from a release to this version, back, and forward again. Then lets the level rise.
-async fn roll(release: Release) {
-    let programs = Programs::unpack(release);
+/// Rolls from the release to this version, back, and forward again. Then lets the level rise.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow and weekly upgrade: needs releases"]
+async fn a_rollout_from_the_release_can_be_taken_back_until_the_level_rises() {
+    let (release, programs) = (releases::last(), Programs::unpack());
     let old_level = Level(release.level);
     let (released, new) = (programs.released.clone(), PathBuf::from(SETSTONE));
     programs.choose(&released, "0s");
@@ -246,7 +192,7 @@ async fn roll(release: Release) {
         for ordinal in [2, 1, 0] {
             replace(&world, ordinal).await;
             load.more(100).await;
-            // The release could not read it, if it were compressed.
+            // The release must read what this version has compressed.
             let large =
                 Put { key: "large".into(), value: harness::prose(1, 12_000).into(), ..Put::default() };
             until("a write succeeds", async || world.member(ordinal).put(large.clone()).await.ok()).await;
@@ -327,28 +273,16 @@ fn text(value: &serde_json::Value) -> String {
 }
 
 #[test]
-#[ignore = "slow: needs xz, curl, jq, python3"]
+#[ignore = "slow: needs xz, python3"]
 fn what_a_release_stored_is_whole() {
     let check = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/tools/releases/check-store");
     println!("{}", succeeds(&mut command(check, &[SETSTONE])));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
+#[ignore = "weekly upgrade: needs releases"]
 async fn members_of_the_release_lose_a_vote_gain_it_and_lead_afterwards() {
-    move_votes_beside(releases::last()).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "weekly upgrade: needs all releases"]
-async fn members_of_earlier_releases_lose_a_vote_and_gain_it_too() {
-    for release in releases::since("0.3.0").into_iter().filter(|release| *release != releases::last()) {
-        move_votes_beside(release).await;
-    }
-}
-
-async fn move_votes_beside(release: Release) {
-    let programs = Programs::unpack(release);
+    let programs = Programs::unpack();
     let (new, old) = (Path::new(SETSTONE), programs.released.as_path());
     programs.choose_each([new, new, old, old], "1h");
     let world = World::with(&[], |options| {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use harness::signal_to;
 use harness::waiting::{DEADLINE, until};
-use setstone::identity::{NodeId, Ordinal};
-use setstone::playground::ApiMode;
+use setstone_base::identity::{NodeId, Ordinal};
+use setstone_playground::ApiMode;
 use tokio::time::Instant;
 
 use super::load::Load;
@@ -126,7 +126,10 @@ async fn rolled_back(world: &World, load: &Load, ordinal: Ordinal) {
     let log = world.log_of(ordinal);
     let noticed = log.lines().rfind(|line| line.contains("the disk is lost"));
     println!("pod {ordinal}: {}", noticed.expect("it says that its disk was set back"));
-    assert!(!log.contains("ERROR setstone::membership::start_state: the disk is lost"), "it needs no person");
+    assert!(
+        !log.contains("ERROR setstone::membership::startup::start_state: the disk is lost"),
+        "it needs no person"
+    );
     load.more(200).await;
 }
 

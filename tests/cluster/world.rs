@@ -10,10 +10,10 @@ use harness::waiting::{DEADLINE, until};
 use harness::web::{Reply, try_get};
 use rustix::process::Signal;
 use setstone::client::{self, Client, Connection, Consistency, Endpoint, Remote, prefix_end};
-use setstone::identity::Ordinal;
-use setstone::mvcc::KeyValue;
-use setstone::mvcc::command::{Put, Range};
-use setstone::playground::{Options, Playground, PodStatus, Status, WaitError};
+use setstone::client::{Put, Range};
+use setstone_base::identity::Ordinal;
+use setstone_mvcc::KeyValue;
+use setstone_playground::{Options, Playground, PodStatus, Status, WaitError};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 

@@ -11,7 +11,7 @@ use setstone::client::{
     Access, Client, Compact, Consistency, Credentials, DeleteRange, Options, Permission, Put, Range, Remote,
     Txn, TxnOp, Watch, Watched, content,
 };
-use setstone::playground::Playground;
+use setstone_playground::Playground;
 use tokio::time::Instant;
 use tonic::Code;
 

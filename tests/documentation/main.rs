@@ -13,7 +13,7 @@ mod manual;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use setstone::identity::Level;
+use setstone_base::identity::Level;
 
 fn is_page(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|extension| extension == "md")
@@ -123,7 +123,7 @@ fn the_readme_leads_to_every_page() {
 fn the_source_cites_only_what_is_here() {
     let mut sources = Vec::new();
     files(&root().join("src"), "rs", &mut sources);
-    files(&root().join("client/src"), "rs", &mut sources);
+    files(&root().join("crates"), "rs", &mut sources);
     files(&root().join("tests"), "rs", &mut sources);
     let mut wrong = Vec::new();
     for path in sources {
@@ -183,15 +183,12 @@ fn every_release_is_in_the_table_and_is_tested() {
     let documented: Vec<_> = table.iter().map(|row| (&*row.commit, &*row.number, row.level.0)).collect();
     let listed: Vec<_> =
         list.iter().map(|release| (release.commit, release.version, release.level)).collect();
-    assert_eq!(documented, listed, "docs/upgrading.md and tests/releases/list.txt differ");
+    assert_eq!(documented, listed, "docs/upgrading.md and tests/fixtures/releases/list.txt differ");
 
     let commits: BTreeSet<_> = list.iter().map(|release| release.commit.to_owned()).collect();
     let stores = std::fs::read_dir(root().join("tests/fixtures/releases")).unwrap();
-    assert_eq!(commits, stores.map(|store| store.unwrap().file_name().into_string().unwrap()).collect());
-    let programs = std::fs::read_to_string(root().join("tests/releases/main.rs")).unwrap();
-    for commit in commits {
-        assert!(programs.contains(&format!("{commit};")), "tests/releases has no program for {commit}");
-    }
+    let names = stores.map(|store| store.unwrap().file_name().into_string().unwrap());
+    assert_eq!(commits, names.filter(|name| name != "list.txt").collect());
 }
 
 #[test]
@@ -243,7 +240,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn commit_hashes_are_only_in_the_pages_on_upgrades_and_security() {
+fn commit_hashes_are_only_in_the_upgrade_guide() {
     let is_hash = |word: &str| {
         [7, 8, 40].contains(&word.len())
             && word.chars().all(|c| matches!(c, '0'..='9' | 'a'..='f'))
@@ -253,7 +250,7 @@ fn commit_hashes_are_only_in_the_pages_on_upgrades_and_security() {
     let releases = versions().0;
     let mut wrong = Vec::new();
     for (page, text) in pages() {
-        if !["docs/upgrading.md", "SECURITY.md"].contains(&&*page) {
+        if page != "docs/upgrading.md" {
             // Examples have other hexadecimal numbers, so only a release's hash counts there.
             let quoted = prose(&text).into_iter().flat_map(code_spans).filter(|span| is_hash(span));
             let known = releases.iter().map(|release| &*release.commit).filter(|hash| text.contains(hash));
@@ -268,10 +265,10 @@ fn commit_hashes_are_only_in_the_pages_on_upgrades_and_security() {
 fn every_metric_of_our_own_is_in_a_page() {
     let manual = std::fs::read_to_string(root().join("docs/reference/metrics.md")).unwrap();
     let documented: BTreeSet<&str> = words(&manual).collect();
-    let sources = sources(&["src/core"], "rs");
-    let registries = sources.iter().filter(|(path, _)| {
-        path.starts_with("src/core/metrics") && !path.ends_with("documentation_tests.rs")
-    });
+    let sources = sources(&["src"], "rs");
+    let registries = sources
+        .iter()
+        .filter(|(path, _)| path.starts_with("src/metrics") && !path.ends_with("documentation_tests.rs"));
     let names: BTreeSet<&str> = registries
         .flat_map(|(_, text)| text.split("\nmod tests {").next().unwrap().split('"'))
         .filter(|literal| literal.starts_with("setstone_") && words(literal).count() == 1)
@@ -294,22 +291,34 @@ fn the_security_page_lists_the_files_with_unsafe_code() {
     let section = page.split("\n## ").find(|section| section.starts_with("Unsafe code\n")).unwrap();
     let listed: BTreeSet<_> = code_spans(section).filter(|span| span.contains("src/")).collect();
     // The workspace denies unsafe code, so a file that has some must name the lint.
-    let sources = sources(&["src", "client/src"], "rs");
+    let sources = sources(&["src", "crates"], "rs");
     let found = sources.iter().filter(|(_, text)| words(text).any(|word| word == "unsafe_code"));
     assert_eq!(listed, found.map(|(path, _)| &**path).collect());
 }
 
-/// The source of every module of both packages, by a path such as `/src/core/raft`.
+/// Returns the path of a file's module, such as `/src/raft` or `/crates/mvcc/auth`.
+fn module(file: &str) -> String {
+    let path = file.trim_end_matches(".rs").replace("/src/", "/");
+    let is_folder = |name: &str| ["mod", "lib", "main"].contains(&name);
+    format!(
+        "/{}",
+        path.rsplit_once('/').filter(|(_, name)| is_folder(name)).map_or(&*path, |(folder, _)| folder)
+    )
+}
+
+/// The source of every module of all packages, by its path.
 struct Modules(BTreeMap<String, String>);
 
 impl Modules {
     fn read() -> Self {
-        let module = |file: &str| format!("/{}", file.trim_end_matches(".rs").trim_end_matches("/mod"));
-        let sources = sources(&["src", "client/src"], "rs");
+        let sources = sources(&["src", "crates"], "rs");
         let mut all: BTreeMap<_, _> = sources.into_iter().map(|(file, text)| (module(&file), text)).collect();
-        // The core's folders re-export the client's modules, and list them with their own.
-        let clients = all.keys().filter_map(|path| path.strip_prefix("/client/src"));
-        for path in clients.map(|path| format!("/src/core{path}")).collect::<Vec<_>>() {
+        // Folders re-export the client's modules, and list them with their own.
+        let clients = all.keys().filter_map(|path| path.strip_prefix("/crates/client"));
+        for path in clients
+            .flat_map(|path| ["/src", "/crates", "/crates/base"].map(|to| format!("{to}{path}")))
+            .collect::<Vec<_>>()
+        {
             all.entry(path).or_default();
         }
         Self(all)
@@ -323,7 +332,8 @@ impl Modules {
 
     /// Returns whether a span such as `raft::machine::Applied` starts at one of our modules, and then leads nowhere.
     fn is_dead_path(&self, span: &str) -> bool {
-        let segments = span.split("::").skip_while(|segment| ["crate", "super", "self"].contains(segment));
+        let segments =
+            span.split("::").skip_while(|segment| ["crate", "super", "self", "setstone"].contains(segment));
         let segments: Vec<_> = segments.take_while(|segment| is_snake_case(segment)).collect();
         let [first, .., last] = segments[..] else { return false };
         let parents = self.ending_with(&segments[..segments.len() - 1]);
@@ -365,7 +375,7 @@ fn is_snake_case(name: &str) -> bool {
 fn module_comments_name_only_modules_that_exist() {
     let modules = Modules::read();
     assert!(modules.is_dead_path("machine::no_such_module") && !modules.is_dead_path("raft::machine"));
-    assert_eq!(modules.dead_entries("/src/core", "* `api`, `raft`: two; `gone`: the third"), ["gone"]);
+    assert_eq!(modules.dead_entries("/src", "* `api`, `raft`: two; `gone`: the third"), ["gone"]);
     let mut wrong = Vec::new();
     for (module, text) in &modules.0 {
         let lines = text.lines().filter_map(|line| line.strip_prefix("//!"));

@@ -6,8 +6,8 @@ use std::path::Path;
 use futures::FutureExt as _;
 use setstone::client::{Client, Kv, Refusal};
 use setstone::config::Cluster;
-use setstone::identity::{REQUEST_FILE, Recovery, Request};
 use setstone::{Config, Error, Node};
+use setstone_base::identity::{REQUEST_FILE, Recovery, Request};
 use tokio::runtime::{Builder as Runtimes, Runtime};
 
 use crate::{cluster, leader, ready, soon, start_all};
@@ -54,8 +54,8 @@ async fn the_cluster_serves_while_the_program_of_its_leader_is_blocked() {
 
 /// Returns whether the directory is free for another process.
 fn is_released(directory: &Path) -> bool {
-    let files = std::sync::Arc::new(setstone::env::real_files::RealFiles);
-    setstone::storage::DataDirectory::open(files, directory).is_ok()
+    let files = std::sync::Arc::new(setstone_base::env::real_files::RealFiles);
+    setstone_storage::DataDirectory::open(files, directory).is_ok()
 }
 
 async fn with_a_key(node: Node) -> Node {

@@ -11,6 +11,7 @@ mod saved;
 mod stores;
 #[path = "../support/mod.rs"]
 mod support;
+mod test_clusters;
 
 use std::path::Path;
 use std::time::Duration;

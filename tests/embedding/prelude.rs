@@ -25,10 +25,11 @@ async fn one_import_serves_keys_transactions_views_and_queues() -> Result<(), Er
         orders.push(&order).await?;
     }
     orders.claim().await?.retry_after(hour).await?;
-    let counts: JobCounts = orders.counts().await?;
+    let mut counts: JobCounts = orders.counts().await?;
+    assert!(counts.oldest_waiting.replace(Duration::from_millis(1_500)).is_some());
     assert_eq!(
         serde_json::to_string(&counts).unwrap(),
-        r#"{"waiting":2,"delayed":1,"running":0,"failed":0,"unreadable":0}"#
+        r#"{"waiting":2,"delayed":1,"running":0,"failed":0,"unreadable":0,"oldest_waiting_seconds":1.5}"#
     );
     node.shutdown().await;
     Ok(())

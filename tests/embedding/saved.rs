@@ -9,9 +9,10 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use proptest::prelude::*;
 use setstone::client::content::{Change, Head, Item, Repeat, item};
 use setstone::client::{Access, Client, Embedded, KeyValue, Kv, Permission, Put, Refusal, Txn, TxnOp};
-use setstone::env::real_files::RealFiles;
-use setstone::env::tasks::Threads;
-use setstone::{Error, ErrorKind, Node, backups};
+use setstone::{Error, ErrorKind, Node};
+use setstone_backups as backups;
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::env::tasks::Threads;
 
 use crate::start_all;
 use crate::support::ClientPort as _;

@@ -7,10 +7,12 @@ use harness::waiting::eventually;
 use harness::web::{self, Answer, Version, post};
 use http::Request;
 use serde_json::{Value, json};
-use setstone::limits;
+use setstone::Config;
+use setstone_base::limits;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-use super::{Server, fake, without_ids};
+use super::{Server, without_ids};
+use crate::support::started;
 
 const BOTH: [Version; 2] = [Version::Http1, Version::Http2];
 
@@ -30,7 +32,7 @@ async fn result(answer: &mut Answer) -> Value {
 
 #[tokio::test]
 async fn a_watcher_is_made_and_ended_by_values_of_one_body() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     for version in BOTH {
         let (requests, body) = web::pieces();
         let request = Request::post("/v3/watch").body(body).unwrap();
@@ -63,7 +65,7 @@ async fn a_watcher_is_made_and_ended_by_values_of_one_body() {
 
 #[tokio::test]
 async fn what_is_no_request_ends_the_requests_and_not_the_answers() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let body = r#"{"create_request":{"key":"YQ=="}} {"create_request":{"key":"%%%"}} {"create_request":{"key":"Yg=="}}"#;
     let mut answer = post(server.client(), "/v3/watch", body).await;
     assert_eq!(result(&mut answer).await, json!({"created": true}));
@@ -74,7 +76,7 @@ async fn what_is_no_request_ends_the_requests_and_not_the_answers() {
 
 #[tokio::test]
 async fn keep_alives_are_answered_one_by_one_and_end_with_the_body() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     for version in BOTH {
         let granted = post(server.client(), "/v3/lease/grant", r#"{"TTL":60}"#).await.json().await;
         let id = granted["ID"].as_str().unwrap();
@@ -93,20 +95,7 @@ async fn keep_alives_are_answered_one_by_one_and_end_with_the_body() {
 
 #[tokio::test]
 async fn a_stream_that_fails_says_so_in_its_last_line() {
-    let server = fake::serve().await;
-    server.store.position.lock().leader = None;
-    let request = Request::post("/v3/watch")
-        .header("Grpc-Metadata-Hasleader", "true")
-        .body(web::whole(r#"{"create_request":{"key":"YQ=="}}"#))
-        .unwrap();
-    let mut answer = web::send(server.client, Version::Http1, request).await;
-    assert_eq!((answer.status, answer.header("content-type")), (503, "application/json"));
-    let failure = json!({"error": {"code": 14, "message": "etcdserver: no leader"}});
-    assert_eq!(answer.json_line().await, failure);
-    assert_eq!(answer.line().await, None);
-
-    // A member that has already answered.
-    let Server::Real(node) = Server::real().await else { panic!("a node was asked for") };
+    let Server(node) = Server::start().await;
     let (requests, body) = web::pieces();
     requests.send(r#"{"create_request":{"key":"YQ=="}}"#.into()).await.unwrap();
     let request = Request::post("/v3/watch").body(body).unwrap();
@@ -122,11 +111,11 @@ async fn a_stream_that_fails_says_so_in_its_last_line() {
 
 #[tokio::test]
 async fn web_pages_may_read_what_they_are_allowed_to() {
-    let server = fake::serve().await;
+    let server = Server(started(Config { cors: vec!["*".into()], ..Config::in_memory("cors") }).await);
     let ask = async |method: &str, path: &str, origin: &str| {
         let request = Request::builder().method(method).uri(path).header("origin", origin);
         let request = request.header("host", "localhost");
-        web::send(server.client, Version::Http1, request.body(web::whole("")).unwrap()).await
+        web::send(server.client(), Version::Http1, request.body(web::whole("")).unwrap()).await
     };
     for path in ["/v3/kv/range", "/health", "/nowhere"] {
         let mut answer = ask("OPTIONS", path, "https://a.example").await;
@@ -138,9 +127,8 @@ async fn web_pages_may_read_what_they_are_allowed_to() {
     for (method, path) in [("POST", "/v3/kv/range"), ("GET", "/version"), ("GET", "/nowhere")] {
         assert_eq!(ask(method, path, "x").await.header("access-control-allow-origin"), "*", "{path}");
     }
-    let config =
-        setstone::Config { cors: vec!["https://a.example".into()], ..setstone::Config::in_memory("cors") };
-    let node = setstone::Node::start(config).await.unwrap();
+    let config = Config { cors: vec!["https://a.example".into()], ..Config::in_memory("cors") };
+    let node = started(config).await;
     for (origin, allowed) in [("https://a.example", "https://a.example"), ("https://b.example", "")] {
         let request = Request::get("/version").header("origin", origin).header("host", "localhost");
         let request = request.body(web::whole("")).unwrap();
@@ -151,13 +139,13 @@ async fn web_pages_may_read_what_they_are_allowed_to() {
 
 #[tokio::test]
 async fn paths_methods_and_bodies_are_taken_as_etcd_takes_them() {
-    let server = fake::serve().await;
+    let server = Server::start().await;
     let ask = async |method: &str, path: &str, body: &str| {
         let mut seen = Vec::new();
         for version in BOTH {
             let request =
                 Request::builder().method(method).uri(path).body(web::whole(body.to_owned())).unwrap();
-            let mut answer = web::send(server.client, version, request).await;
+            let mut answer = web::send(server.client(), version, request).await;
             assert_eq!(answer.header("content-type"), "application/json", "{method} {path} {body}");
             seen.push((answer.status, answer.json().await));
         }
@@ -196,30 +184,19 @@ async fn paths_methods_and_bodies_are_taken_as_etcd_takes_them() {
 }
 
 #[tokio::test]
-async fn who_waits_no_longer_is_answered_in_time() {
-    let server = fake::serve().await;
-    server.store.gate.forget_permits(usize::MAX);
-    let ask = async |timeout: &str| {
-        let request = Request::post("/v3/kv/put").header("Grpc-Timeout", timeout);
-        let request = request.body(web::whole(r#"{"key":"YQ=="}"#)).unwrap();
-        let mut answer = web::send(server.client, Version::Http1, request).await;
-        (answer.status, answer.json().await)
-    };
-    assert_eq!(ask("50m").await, (504, json!({"code": 4, "message": "context deadline exceeded"})));
-    assert_eq!(ask("soon").await, (400, json!({"code": 3, "message": "invalid grpc-timeout: soon"})));
-}
-
-#[tokio::test]
 async fn bodies_are_bounded() {
-    let server = fake::serve().await;
-    let long = format!("{{\"key\":\"{}\"}}", "A".repeat(limits::GATEWAY_VALUE_BYTES));
-    let mut answer = post(server.client, "/v3/kv/range", long).await;
+    let server = Server::start().await;
+    let long = format!(
+        "{{\"key\":\"{}\"}}",
+        "A".repeat(limits::GATEWAY_VALUE_SHARE * limits::RECEIVED_MESSAGE_BYTES)
+    );
+    let mut answer = post(server.client(), "/v3/kv/range", long).await;
     assert_eq!((answer.status, &answer.json().await["code"]), (429, &json!(8)));
 }
 
 #[tokio::test]
 async fn a_connection_serves_one_call_after_the_other() {
-    let server = fake::serve().await;
+    let server = Server::start().await;
     let body = r#"{"key":"YQ=="} and what follows"#;
     let request = |end: &str| {
         format!("POST /v3/kv/range HTTP/1.1\r\nHost: x\r\n{end}Content-Length: {}\r\n\r\n{body}", body.len())
@@ -227,7 +204,7 @@ async fn a_connection_serves_one_call_after_the_other() {
     let both = request("") + &request("Connection: close\r\n");
     // Both requests are sent before the first answer, which no library does.
     let (mut stream, mut answers) =
-        (tokio::net::TcpStream::connect(server.client).await.unwrap(), String::new());
+        (tokio::net::TcpStream::connect(server.client()).await.unwrap(), String::new());
     stream.write_all(both.as_bytes()).await.unwrap();
     stream.read_to_string(&mut answers).await.unwrap();
     let (head, rest) = answers.split_once("\r\n\r\n").unwrap();
@@ -241,7 +218,7 @@ async fn a_connection_serves_one_call_after_the_other() {
 /// Both streams must end: one that has received an answer, and one that has not.
 #[tokio::test]
 async fn a_watcher_whose_client_leaves_is_forgotten() {
-    let Server::Real(node) = Server::real().await else { panic!("a node was asked for") };
+    let Server(node) = Server::start().await;
     let (address, streams) = (node.addresses().client, &node.metrics().watch_streams);
     for version in BOTH {
         let request =
@@ -257,35 +234,4 @@ async fn a_watcher_whose_client_leaves_is_forgotten() {
         eventually("both are gone", || streams.get() == 0).await;
     }
     node.shutdown().await;
-}
-
-/// A member that cannot catch up may not know the newest permissions. So it must not answer that permission
-/// is denied.
-#[tokio::test]
-async fn a_member_that_cannot_catch_up_denies_nothing() {
-    let server = fake::serve().await;
-    for (path, body) in [
-        ("user/add", json!({"name": "root", "password": "root"})),
-        ("role/add", json!({"name": "root"})),
-        ("user/grant", json!({"user": "root", "role": "root"})),
-        ("user/add", json!({"name": "alice", "password": "alice"})),
-        ("enable", json!({})),
-    ] {
-        let answer = post(server.client, &format!("/v3/auth/{path}"), body.to_string()).await;
-        assert_eq!(answer.status, 200, "{path}");
-    }
-    let alice = json!({"name": "alice", "password": "alice"}).to_string();
-    let answer = post(server.client, "/v3/auth/authenticate", alice).await.text().await;
-    let token = serde_json::from_str::<Value>(&answer).unwrap()["token"].as_str().unwrap().to_owned();
-    let refused = async || {
-        let request = Request::post("/v3/kv/put")
-            .header("authorization", &token)
-            .body(web::whole(json!({"key": "YQ==", "value": "MQ=="}).to_string()))
-            .unwrap();
-        let answer = web::send(server.client, Version::Http1, request).await.text().await;
-        serde_json::from_str::<Value>(&answer).unwrap()["message"].as_str().unwrap().to_owned()
-    };
-    assert_eq!(refused().await, "etcdserver: permission denied");
-    *server.store.failure.lock() = Some(setstone::error::Error::NoLeader);
-    assert_eq!(refused().await, "etcdserver: no leader");
 }

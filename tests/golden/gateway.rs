@@ -1,4 +1,4 @@
-//! Sends every recorded row, in order, through the JSON gateway of a whole node.
+//! Sends every recorded row, in order, through the JSON gateway.
 
 use harness::web::{self, Version};
 use http::Request;
@@ -8,7 +8,7 @@ use super::{Server, fields, recorded, rows, sorted, without_drawn, without_ids};
 
 #[tokio::test]
 async fn every_row_is_answered_as_etcd_does() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let mut given = Given::default();
     let mut compared = 0;
     for row in rows() {

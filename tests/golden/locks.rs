@@ -2,7 +2,7 @@
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use serde_json::{Value, json};
-use setstone::proto::CLIENT_DESCRIPTORS;
+use setstone_base::proto::CLIENT_DESCRIPTORS;
 use tonic::transport::Channel;
 
 use super::{Server, ask, recorded, row, without_ids};
@@ -74,7 +74,9 @@ async fn new_lease(channel: &Channel, known: &mut Vec<i64>) -> i64 {
     new[0]
 }
 
-pub async fn locks_and_elections_answer_as_etcd_does(server: Server) {
+#[tokio::test]
+async fn locks_and_elections_answer_as_etcd_does() {
+    let server = Server::start().await;
     let channel = server.channel().await;
     let mut leases = Vec::new();
     let answer = |number: usize| {

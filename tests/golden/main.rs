@@ -9,7 +9,6 @@
 
 mod access;
 mod beyond;
-mod fake;
 mod gateway;
 mod locks;
 mod pages;
@@ -28,66 +27,33 @@ use prost_reflect::{
 };
 use serde_json::{Value, json};
 use setstone::config::AuthConfig;
-use setstone::proto::CLIENT_DESCRIPTORS;
-use setstone::{Config, Node, limits};
+use setstone::{Config, Node};
+use setstone_base::limits;
+use setstone_base::proto::CLIENT_DESCRIPTORS;
 use support::started;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-/// Servers under test: the API over a store without consensus, and a whole node.
-enum Server {
-    Fake(Box<fake::Served>),
-    Real(Box<Node>),
-}
+/// A single member in memory.
+struct Server(Node);
 
 impl Server {
-    async fn fake() -> Self {
-        Self::Fake(Box::new(fake::serve().await))
-    }
-
-    async fn real() -> Self {
+    async fn start() -> Self {
         let auth = AuthConfig { bcrypt_cost: limits::BCRYPT_COST_MIN, ..AuthConfig::default() };
         // A single member needs no peer port. The address only appears in answers.
         let listen_peer = SocketAddr::from(([127, 0, 0, 1], 32_001));
-        let config = Config { auth, listen_peer, ..Config::in_memory("golden") };
-        let node = started(config).await;
-        Self::Real(Box::new(node))
+        Self(started(Config { auth, listen_peer, ..Config::in_memory("golden") }).await)
     }
 
     fn client(&self) -> SocketAddr {
-        match self {
-            Self::Fake(served) => served.client,
-            Self::Real(node) => node.addresses().client,
-        }
+        self.0.addresses().client
     }
 
     async fn channel(&self) -> Channel {
         support::channel(self.client()).await
     }
 }
-
-/// Runs a check against both servers.
-macro_rules! against_both {
-    ($($name:ident),+) => {
-        mod over_a_store_without_consensus {
-            $(#[tokio::test] async fn $name() { super::$name(super::Server::fake().await).await; })+
-        }
-        mod over_a_node {
-            $(#[tokio::test] async fn $name() { super::$name(super::Server::real().await).await; })+
-        }
-    };
-}
-
-against_both!(
-    kv_transactions_compaction_and_leases_answer_as_etcd_does,
-    users_roles_and_tokens_answer_as_etcd_does,
-    member_list_status_and_hash_have_etcds_form,
-    health_and_version_answer_as_etcd_does,
-    locks_and_elections_answer_as_etcd_does,
-    members_alarms_and_maintenance_answer_as_etcd_does,
-    what_is_not_there_is_unimplemented
-);
 
 fn rows() -> Vec<Value> {
     include_str!("etcd-3.7.3-answers.jsonl").lines().map(|line| serde_json::from_str(line).unwrap()).collect()
@@ -135,8 +101,6 @@ impl Decoder for Dynamic {
         DynamicMessage::decode(self.0.clone(), bytes).map(Some).map_err(|e| Status::internal(e.to_string()))
     }
 }
-
-use locks::locks_and_elections_answer_as_etcd_does;
 
 /// Returns the method that the gateway calls for a path.
 fn method_of(path: &str) -> Option<MethodDescriptor> {
@@ -254,7 +218,9 @@ fn is_of_kv_and_leases(row: &Value) -> bool {
     (11..=80).contains(&number) && ![39, 40].contains(&number)
 }
 
-async fn kv_transactions_compaction_and_leases_answer_as_etcd_does(server: Server) {
+#[tokio::test]
+async fn kv_transactions_compaction_and_leases_answer_as_etcd_does() {
+    let server = Server::start().await;
     let channel = server.channel().await;
     let mut compared = 0;
     for row in rows().iter().filter(|row| is_of_kv_and_leases(row)) {
@@ -268,7 +234,9 @@ async fn kv_transactions_compaction_and_leases_answer_as_etcd_does(server: Serve
 
 /// Compares the rows about users. The store starts empty, so the revisions differ. Row 127 is the health
 /// check of a server with authentication.
-async fn users_roles_and_tokens_answer_as_etcd_does(server: Server) {
+#[tokio::test]
+async fn users_roles_and_tokens_answer_as_etcd_does() {
+    let server = Server::start().await;
     let channel = server.channel().await;
     let mut token = String::new();
     for number in (106..=126).chain([128]) {
@@ -322,7 +290,9 @@ fn without_drawn(mut answer: Value, row: &Value) -> Value {
     answer
 }
 
-async fn member_list_status_and_hash_have_etcds_form(server: Server) {
+#[tokio::test]
+async fn member_list_status_and_hash_have_etcds_form() {
+    let server = Server::start().await;
     let channel = server.channel().await;
 
     let members = without_ids(ask(&channel, &row(86)).await);
@@ -350,7 +320,9 @@ fn fields(value: &Value) -> Vec<&str> {
 
 /// Compares rows 86 to 105, after the writes before them. Row 88 is left out: it names a URL of the recorded
 /// member.
-async fn members_alarms_and_maintenance_answer_as_etcd_does(server: Server) {
+#[tokio::test]
+async fn members_alarms_and_maintenance_answer_as_etcd_does() {
+    let server = Server::start().await;
     let channel = server.channel().await;
     for row in rows().iter().filter(|row| is_of_kv_and_leases(row)) {
         ask(&channel, row).await;
@@ -392,20 +364,21 @@ async fn members_alarms_and_maintenance_answer_as_etcd_does(server: Server) {
 #[tokio::test]
 async fn a_snapshot_is_framed_as_etcds_clients_take_it() {
     use setstone::client::{Client, Options, Remote};
-    for server in [Server::fake().await, Server::real().await] {
-        let client = Remote::new(&server.client().to_string(), &Options::default()).unwrap();
-        let answer = client.snapshot().await.unwrap();
-        assert!(answer.header.member.0 != 0 && answer.header.revision > 0, "{:?}", answer.header);
-        let snapshot = answer.value;
-        assert_eq!(snapshot.version(), "3.7.0");
-        let total = snapshot.remaining();
-        assert!(total > 0 && total.is_multiple_of(512));
-        let bytes = support::bytes_of(snapshot).await;
-        assert_eq!(bytes.len() as u64, total + 32);
-    }
+    let server = Server::start().await;
+    let client = Remote::new(&server.client().to_string(), &Options::default()).unwrap();
+    let answer = client.snapshot().await.unwrap();
+    assert!(answer.header.member.0 != 0 && answer.header.revision > 0, "{:?}", answer.header);
+    let snapshot = answer.value;
+    assert_eq!(snapshot.version(), "3.7.0");
+    let total = snapshot.remaining();
+    assert!(total > 0 && total.is_multiple_of(512));
+    let bytes = support::bytes_of(snapshot).await;
+    assert_eq!(bytes.len() as u64, total + 32);
 }
 
-async fn health_and_version_answer_as_etcd_does(server: Server) {
+#[tokio::test]
+async fn health_and_version_answer_as_etcd_does() {
+    let server = Server::start().await;
     // Row 8 belongs to the JSON gateway.
     for number in [1, 2, 3, 4, 5, 6, 7, 9, 10, 98, 99] {
         let row = row(number);
@@ -435,7 +408,7 @@ async fn health_and_version_answer_as_etcd_does(server: Server) {
 /// Of each stream, only the first line was recorded.
 #[tokio::test]
 async fn watchers_are_answered_as_etcd_does() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let channel = server.channel().await;
     // Repeat the writes and the compaction that the recorded server had seen.
     for row in rows().iter().filter(|row| is_of_kv_and_leases(row)) {
@@ -483,7 +456,9 @@ fn sorted(lines: &str) -> Vec<&str> {
     lines
 }
 
-async fn what_is_not_there_is_unimplemented(server: Server) {
+#[tokio::test]
+async fn what_is_not_there_is_unimplemented() {
+    let server = Server::start().await;
     let channel = server.channel().await;
     let kind = method_of("/v3/kv/range").unwrap();
     for (path, text) in [

@@ -7,7 +7,7 @@ use futures::{SinkExt, StreamExt};
 use harness::web::{self, Version, post};
 use http::Request;
 use serde_json::{Value, json};
-use setstone::limits;
+use setstone_base::limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
@@ -98,7 +98,7 @@ async fn put(address: SocketAddr) {
 
 #[tokio::test]
 async fn each_message_is_a_request_and_each_answer_a_message() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let address = server.client();
     for path in ["/v3/watch", "/v3beta/watch"] {
         let (mut socket, head) = Socket::open(address, path, &[]).await;
@@ -131,7 +131,7 @@ async fn each_message_is_a_request_and_each_answer_a_message() {
 
 #[tokio::test]
 async fn any_call_can_be_made_and_the_connection_ends_with_it() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let address = server.client();
     let (mut alive, _) = Socket::open(address, "/v3/lease/keepalive", &[]).await;
     for id in ["7", "8"] {
@@ -163,7 +163,7 @@ async fn any_call_can_be_made_and_the_connection_ends_with_it() {
 
 #[tokio::test]
 async fn who_calls_is_told_by_the_subprotocol_or_a_cookie() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let address = server.client();
     for (path, body) in [
         ("user/add", json!({"name": "root", "password": "p"})),
@@ -210,7 +210,7 @@ async fn who_calls_is_told_by_the_subprotocol_or_a_cookie() {
 
 #[tokio::test]
 async fn what_asks_for_no_websocket_gets_none() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let ask = async |method: &str, path: &str, headers: &[(&str, &str)]| {
         let mut request = Request::builder().method(method).uri(path);
         for (name, value) in headers {
@@ -233,7 +233,7 @@ async fn what_asks_for_no_websocket_gets_none() {
 
 #[tokio::test]
 async fn paths_lead_to_others_as_those_of_gos_mux() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     for (method, path, to, text) in [
         ("GET", "/v3", "/v3/", "<a href=\"/v3/\">Temporary Redirect</a>.\n\n"),
         ("GET", "/v3?a=b", "/v3/?a=b", "<a href=\"/v3/?a=b\">Temporary Redirect</a>.\n\n"),
@@ -260,7 +260,7 @@ async fn paths_lead_to_others_as_those_of_gos_mux() {
 
 #[tokio::test]
 async fn what_is_too_large_or_no_websocket_ends_it() {
-    let server = Server::real().await;
+    let server = Server::start().await;
     let mut large = Socket::open(server.client(), "/v3/watch", &[]).await.0;
     let value = "x".repeat(limits::WEBSOCKET_MESSAGE_BYTES + 1);
     large.text(&value).await;
@@ -273,7 +273,7 @@ async fn what_is_too_large_or_no_websocket_ends_it() {
 
 #[tokio::test]
 async fn it_counts_as_a_connection_and_ends_with_the_member() {
-    let Server::Real(node) = Server::real().await else { panic!("a node") };
+    let Server(node) = Server::start().await;
     let address = node.addresses().client;
     let open = &node.metrics().client_connections;
     let before = open.get();

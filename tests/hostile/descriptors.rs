@@ -13,7 +13,7 @@ use prost::Message as _;
 use prost_reflect::{DescriptorPool, MethodDescriptor, SerializeOptions};
 use serde_json::Value;
 use setstone::Config;
-use setstone::proto::CLIENT_DESCRIPTORS;
+use setstone_base::proto::CLIENT_DESCRIPTORS;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -92,7 +92,7 @@ async fn every_method_answers_what_nobody_would_send() {
     let node = started(Config::in_memory("hostile")).await;
     let address = node.addresses().client;
     let channel = channel(address).await;
-    let json_paths: Vec<(String, String)> = setstone::api::json_paths().collect();
+    let json_paths: Vec<(String, String)> = setstone::internal::json_paths().collect();
     let pool = DescriptorPool::decode(CLIENT_DESCRIPTORS).unwrap();
     let before = resident();
     let (mut by_grpc, mut by_json) = (0, 0);

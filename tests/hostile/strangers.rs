@@ -7,15 +7,16 @@ use harness::frames::{SETTINGS, headers, skip_to, unlimited_greeting};
 use harness::ports::connect_from;
 use harness::web::{Connection, Reply, get, request};
 use setstone::client::Kv;
-use setstone::limits::{self, PerAddress};
-use setstone::proto::etcdserverpb as pb;
+use setstone::config::PerAddress;
 use setstone::{Config, Node};
+use setstone_base::limits;
+use setstone_base::proto::etcdserverpb as pb;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tonic::Code;
 
-use super::{MEMORY, all_keys, channel, eventually, fake, put, unary};
+use super::{MEMORY, all_keys, channel, eventually, put, serve, unary};
 use crate::support::cluster::Members;
 use crate::support::started;
 
@@ -173,34 +174,17 @@ async fn five_hundred_clients_of_one_address_are_hindered_by_no_default() {
 }
 
 #[tokio::test]
-async fn silence_is_counted() {
-    let server = fake::serve().await;
-    let mut silent = TcpStream::connect(server.client).await.unwrap();
-    let mut half = TcpStream::connect(server.client).await.unwrap();
-    half.write_all(b"PRI * HTTP").await.unwrap();
-    eventually("accepted", || server.metrics.client_connections.get() == 2).await;
-    // From here on, simulated time advances whenever all tasks are idle.
-    tokio::time::pause();
-    let mut rest = Vec::new();
-    let _ = silent.read_to_end(&mut rest).await;
-    let _ = half.read_to_end(&mut rest).await;
-    let text = server.metrics.encode();
-    let line = "setstone_refused_connections_total{port=\"client\",reason=\"silent\"} 2\n";
-    assert!(text.contains(line), "{text}");
-}
-
-#[tokio::test]
 async fn refused_requests_are_counted_by_their_reason() {
-    let server = fake::serve().await;
-    let channel = channel(server.client).await;
+    let _shared = MEMORY.read().await;
+    let (node, address) = serve().await;
+    let channel = channel(address).await;
     put(&channel, "k", limits::RECEIVED_MESSAGE_BYTES).await.unwrap_err();
     put(&channel, "k", limits::REQUEST_BYTES).await.unwrap_err();
-    *server.store.failure.lock() = Some(setstone::error::Error::TooManyRequests);
-    unary::<_, pb::RangeResponse>(&channel, "/etcdserverpb.KV/Range", all_keys()).await.unwrap_err();
-    let text = server.metrics.encode();
-    for line in ["too_large\"} 2\n", "busy\"} 1\n", "unread\"} 0\n"] {
+    let text = node.metrics().encode();
+    for line in ["too_large\"} 2\n", "busy\"} 0\n", "unread\"} 0\n"] {
         assert!(text.contains(&format!("setstone_refused_requests_total{{reason=\"{line}")), "{text}");
     }
+    node.shutdown().await;
 }
 
 /// The peer port also closes silent connections.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use super::{code, packages, sources};
+use super::{CRATES, PROGRAM, TOOLS, code, packages, repository, sources};
 
 /// The paths of a `use` tree: `a::{b, c::d}` is `a::b` and `a::c::d`.
 fn flatten(prefix: &str, tree: &str, paths: &mut Vec<String>) {
@@ -58,11 +58,24 @@ pub fn paths(code: &str) -> Vec<String> {
     found
 }
 
+/// The client's folders only group its files by job, so there each file is a node.
+const GROUPED: &str = "client";
+
 struct Room {
-    /// By module: the paths that it names, each with how deep below the folder it stands.
-    named: BTreeMap<String, Vec<(usize, String)>>,
-    /// By name: the module that a `pub use` of the folder takes it from.
+    /// By module: the paths that it names, from the folder on.
+    named: BTreeMap<String, Vec<String>>,
+    /// By name: the path that a `pub use` of the folder takes it from.
     exported: BTreeMap<String, String>,
+}
+
+/// Returns a path as seen from `folder`, for a file whose module below the folder is `names`. `None` if it leads outside.
+fn inside(folder: &str, names: &[String], path: &str) -> Option<String> {
+    let own = format!("crate::{}::", folder.replace('/', "::")).replace("::::", "::");
+    path.strip_prefix(&own).map(str::to_owned).or_else(|| {
+        let supers = path.starts_with("super::").then(|| path.matches("super::").count())?;
+        let above = &names[..names.len().checked_sub(supers)?];
+        Some([above, &[path.trim_start_matches("super::").to_owned()]].concat().join("::"))
+    })
 }
 
 fn read(package: &Path, folder: &str) -> Room {
@@ -74,10 +87,10 @@ fn read(package: &Path, folder: &str) -> Room {
     let mut room = Room { named: BTreeMap::new(), exported: BTreeMap::new() };
     for file in files {
         let below = file.strip_prefix(&root).unwrap_or(Path::new("mod.rs")).with_extension("");
-        let mut names: Vec<String> = below
+        let names: Vec<String> = below
             .iter()
             .map(|name| name.to_string_lossy().into_owned())
-            .filter(|name| name != "mod")
+            .filter(|name| name != "mod" && !(folder.is_empty() && ["lib", "main"].contains(&name.as_str())))
             .collect();
         if names.iter().any(|name| name.starts_with("tests") || name.ends_with("_fake")) {
             continue;
@@ -86,15 +99,15 @@ fn read(package: &Path, folder: &str) -> Room {
         let found = paths(&code(source.split("#[cfg(test)]\nmod tests {").next().unwrap()));
         if names.is_empty() {
             for path in found {
-                let path = path.trim_start_matches("self::").to_owned();
-                if let (Some((module, _)), Some(name)) = (path.split_once("::"), path.rsplit("::").next()) {
-                    room.exported.insert(name.to_owned(), module.to_owned());
+                let path = path.trim_start_matches("self::");
+                if let Some((_, name)) = path.rsplit_once("::") {
+                    room.exported.insert(name.to_owned(), path.to_owned());
                 }
             }
         } else {
-            let depth = names.len();
-            let module = names.swap_remove(0);
-            room.named.entry(module).or_default().extend(found.into_iter().map(|path| (depth, path)));
+            let depth = if folder == GROUPED { names.len().min(2) } else { 1 };
+            let paths = found.iter().filter_map(|path| inside(folder, &names, path));
+            room.named.entry(names[..depth].join("::")).or_default().extend(paths);
         }
     }
     room
@@ -102,13 +115,12 @@ fn read(package: &Path, folder: &str) -> Room {
 
 impl Room {
     /// The module of this folder that a path leads to.
-    fn target(&self, folder: &str, depth: usize, path: &str) -> Option<String> {
-        let inside = path.strip_prefix(&format!("crate::{}::", folder.replace('/', "::"))).or_else(|| {
-            let supers = path.matches("super::").count();
-            (supers == depth && path.starts_with("super::")).then(|| path.trim_start_matches("super::"))
-        })?;
-        let name = inside.split("::").next()?;
-        if self.named.contains_key(name) { Some(name.to_owned()) } else { self.exported.get(name).cloned() }
+    fn target(&self, path: &str) -> Option<String> {
+        let module = |path: &str| {
+            let start = |depth| path.split("::").take(depth).collect::<Vec<_>>().join("::");
+            [start(2), start(1)].into_iter().find(|module| self.named.contains_key(module))
+        };
+        module(path).or_else(|| module(self.exported.get(path.split("::").next()?)?))
     }
 }
 
@@ -117,7 +129,7 @@ fn imports(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
     let room = read(package, folder);
     let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (module, paths) in &room.named {
-        let targets = paths.iter().filter_map(|(depth, path)| room.target(folder, *depth, path));
+        let targets = paths.iter().filter_map(|path| room.target(path));
         edges.insert(module.clone(), targets.filter(|target| target != module).collect());
     }
     edges
@@ -144,54 +156,60 @@ fn circles(package: &Path, folder: &str) -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn modules_of_a_folder_import_each_other_one_way() {
     for (root, _) in packages() {
-        // The table of `layering.rs` has the rules between the parts of the core.
-        let parents = [root.clone(), root.join("core")].into_iter().filter(|parent| parent.exists());
-        let folders = parents.flat_map(|parent| std::fs::read_dir(parent).unwrap());
-        let folders = folders.map(|entry| entry.unwrap().path());
-        let folders: Vec<_> = folders.filter(|path| path.is_dir() && !path.ends_with("core")).collect();
-        assert!(folders.len() > 5, "the folders were not found: {folders:?}");
+        let folders = std::fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().path());
+        let is_apart = |path: &Path| TOOLS.iter().chain(&["bin"]).any(|name| path.ends_with(name));
+        let folders: Vec<_> = folders.filter(|path| path.is_dir() && !is_apart(path)).collect();
+        assert!(folders.len() > 3, "the folders were not found: {folders:?}");
         for folder in folders {
             let circles = circles(&root, &folder.strip_prefix(&root).unwrap().to_string_lossy());
             assert!(circles.is_empty(), "{} has circles: {circles:#?}", folder.display());
         }
     }
+    for part in CRATES.iter().filter(|part| !TOOLS.contains(part)) {
+        let circles = circles(&repository().join("crates").join(part).join("src"), "");
+        assert!(circles.is_empty(), "{part} has circles: {circles:#?}");
+    }
 }
 
-/// The parts whose `mod.rs` has a map with the modules in its first column.
-const MAPPED: [&str; 4] = ["core/mvcc", "core/membership", "core/api", "cli"];
+/// The parts that have a map with the modules in its first column: the crate's sources, the folder, and the map's file.
+const MAPPED: [(&str, &str, &str); 4] = [
+    ("crates/mvcc/src", "", "lib.rs"),
+    ("src", "membership", "mod.rs"),
+    ("src", "api", "mod.rs"),
+    (PROGRAM, "", "main.rs"),
+];
 
 #[test]
 fn files_in_the_folders_of_a_part_import_each_other_one_way() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    for part in MAPPED.into_iter().chain(["core/raft"]) {
+    for (package, part, _) in MAPPED.into_iter().chain([("src", "raft", "mod.rs")]) {
+        let root = repository().join(package);
         let folders = std::fs::read_dir(root.join(part)).unwrap().map(|entry| entry.unwrap().path());
         let folders: Vec<_> =
             folders.filter(|path| path.join("mod.rs").exists() && !path.ends_with("tests")).collect();
         assert!(folders.len() > 5, "the folders were not found: {folders:?}");
         for folder in folders {
-            let folder = format!("{part}/{}", folder.file_name().unwrap().to_string_lossy());
-            let circles = circles(&root, &folder);
+            let circles = circles(&root, &folder.strip_prefix(&root).unwrap().to_string_lossy());
             // One exception: a command tallies the stored form of what it touches, and `stored` writes what was touched.
-            let is_known = folder == "core/mvcc/auth" && circles.keys().eq(["command", "stored"]);
-            assert!(circles.is_empty() || is_known, "{folder} has circles: {circles:#?}");
+            let is_known = folder.ends_with("mvcc/src/auth") && circles.keys().eq(["command", "stored"]);
+            assert!(circles.is_empty() || is_known, "{} has circles: {circles:#?}", folder.display());
         }
     }
 }
 
 #[test]
 fn imports_follow_the_map_of_their_part() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
-    for part in MAPPED {
-        let source = std::fs::read_to_string(root.join(part).join("mod.rs")).unwrap();
+    for (package, part, map) in MAPPED {
+        let root = repository().join(package);
+        let source = std::fs::read_to_string(root.join(part).join(map)).unwrap();
         let cells = source.lines().filter_map(|line| line.strip_prefix("//! |")?.split('|').next());
         let map: Vec<&str> = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect();
         let mut imports = imports(&root, part);
         imports.retain(|module, _| !source.contains(&format!("#[cfg(test)]\nmod {module};")));
         let modules: BTreeSet<&str> = imports.keys().map(String::as_str).collect();
-        assert_eq!(modules, map.iter().copied().collect(), "the modules of {part}, and its map");
+        assert_eq!(modules, map.iter().copied().collect(), "the modules of {package}/{part}, and its map");
         for (at, module) in map.iter().enumerate() {
             let later = map[at..].iter().find(|later| imports[*module].contains(**later));
-            assert_eq!(later, None, "{part}/{module} imports a module that follows it in the map");
+            assert_eq!(later, None, "{package}/{part}: {module} imports a module that follows it in the map");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which folder may import which, read from the source. A folder that is not listed here may import nothing but the leaves.
+//! Which folder may import which, read from the source. Cargo checks that for the parts in `crates`.
 
 #![allow(
     clippy::unwrap_used,
@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 12] = [
+const LEAVES: [&str; 14] = [
     "env",
     "limits",
     "budget",
+    "dismissal",
     "error",
     "metrics",
     "identity",
@@ -29,15 +30,32 @@ const LEAVES: [&str; 12] = [
     "compression",
     "sha256",
     "json",
+    "text",
 ];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
 
-/// The sources of each package, with their rules.
-fn packages() -> [(PathBuf, Allowed); 2] {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    [(root.join("src"), allowed()), (root.join("client/src"), allowed_in_client())]
+/// The parts that are packages of their own.
+const CRATES: [&str; 4] = ["mvcc", "storage", "backups", "playground"];
+/// The folder of the command line.
+const PROGRAM: &str = "src/bin/setstone";
+/// Test tools look into everything. Only `seams`, `internal` and tests may name them.
+const TOOLS: [&str; 6] = ["fuzzing", "playground", "simulation", "stories", "testing", "world"];
+
+fn repository() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
+
+/// The sources of each package that has several parts, with their rules.
+fn packages() -> [(PathBuf, Allowed); 3] {
+    let base =
+        ["compression", "env", "error", "identity", "json", "limits", "proto", "sha256", "status", "text"];
+    [
+        (repository().join("src"), allowed()),
+        (repository().join("crates/client/src"), allowed_in_client()),
+        (repository().join("crates/base/src"), base.map(|part| (part, vec![])).into()),
+    ]
 }
 
 fn allowed_in_client() -> Allowed {
@@ -59,24 +77,12 @@ fn allowed_in_client() -> Allowed {
 
 fn allowed() -> Allowed {
     BTreeMap::from([
-        ("env", vec![]),
-        ("limits", vec![]),
-        ("error", vec![]),
-        ("status", vec![]),
         ("problems", vec![]),
         ("supervisor", vec![]),
         ("budget", vec![]),
-        ("compression", vec![]),
-        ("sha256", vec![]),
-        ("log_target", vec![]),
-        ("json", vec![]),
+        ("dismissal", vec![]),
         ("metrics", vec![]),
-        ("identity", vec![]),
-        ("proto", vec![]),
-        ("mvcc", vec![]),
-        ("storage", vec![]),
         ("audit", vec!["mvcc"]),
-        ("backups", vec!["proto", "storage", "mvcc", "transport"]),
         ("transport", vec![]),
         // Of transport, what TLS is to be like. Of backups, their places.
         ("config", vec!["transport", "backups"]),
@@ -92,7 +98,8 @@ fn allowed() -> Allowed {
             "api",
             vec!["raft", "membership", "mvcc", "proto", "transport", "watch", "config", "traces", "audit"],
         ),
-        ("client", vec!["backups", "mvcc", "proto", "raft", "watch", "audit"]),
+        ("embedded", vec!["backups", "client", "mvcc", "proto", "raft", "watch", "audit"]),
+        ("client", vec!["embedded"]),
         (
             "node",
             vec![
@@ -104,6 +111,7 @@ fn allowed() -> Allowed {
                 "transport",
                 "api",
                 "client",
+                "embedded",
                 "config",
                 "proto",
                 "watch",
@@ -115,34 +123,9 @@ fn allowed() -> Allowed {
             ],
         ),
         // Of raft, the codec.
-        ("standby", vec!["backups", "client", "mvcc", "proto", "raft"]),
+        ("standby", vec!["backups", "client", "embedded", "mvcc", "proto", "raft"]),
         ("settings", vec!["client", "config", "transport"]),
-        (
-            "cli",
-            vec![
-                "config",
-                "settings",
-                "node",
-                "client",
-                "storage",
-                "backups",
-                "mvcc",
-                "raft",
-                "transport",
-                "seams",
-                "standby",
-                "proto",
-            ],
-        ),
-        // Test tools look into everything. No other folder may name them.
-        (
-            "lab",
-            vec![
-                "api", "backups", "cli", "client", "config", "mvcc", "node", "proto", "raft", "standby",
-                "storage",
-            ],
-        ),
-        ("seams", vec!["cli", "lab", "raft"]),
+        ("seams", vec!["simulation", "raft"]),
     ])
 }
 
@@ -160,18 +143,17 @@ fn sources(directory: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// The part that a file belongs to: the first folder or the file's name below `src/core`, or else below `src`.
+/// The part that a file belongs to: the first folder or the file's name below `root`.
 fn part_of(path: &Path, root: &Path) -> String {
-    let below = path.strip_prefix(root.join("core")).or_else(|_| path.strip_prefix(root));
-    let first = below.unwrap().components().next().unwrap();
+    let first = path.strip_prefix(root).unwrap().components().next().unwrap();
     first.as_os_str().to_string_lossy().trim_end_matches(".rs").to_string()
 }
 
-/// Parts named by `crate::…` or `crate::core::…` in code, also within `use crate::{a, b::c}`. Comments do not count.
+/// Parts named by `crate::…` in code, also within `use crate::{a, b::c}`. Comments do not count.
 fn imports(source: &str) -> Vec<String> {
     let mut found: Vec<String> = circles::paths(&code(source))
         .iter()
-        .filter_map(|path| path.strip_prefix("crate::")?.trim_start_matches("core::").split("::").next())
+        .filter_map(|path| path.strip_prefix("crate::")?.split("::").next())
         .filter(|name| name.starts_with(|c: char| c.is_lowercase()))
         .map(ToOwned::to_owned)
         .collect();
@@ -184,9 +166,14 @@ fn code(source: &str) -> String {
     source.lines().map(|line| line.split("//").next().unwrap_or_default()).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns the source files of both packages, each with its part.
+/// Returns the source files of all packages, each with its part. That of the command line is `bin`.
 fn all_sources() -> Vec<(PathBuf, String)> {
-    packages().iter().flat_map(|(root, _)| sources_with_parts(root)).collect()
+    let mut all: Vec<_> = packages().iter().flat_map(|(root, _)| sources_with_parts(root)).collect();
+    for part in CRATES {
+        let files = sources_with_parts(&repository().join("crates").join(part).join("src"));
+        all.extend(files.into_iter().map(|(file, _)| (file, part.to_owned())));
+    }
+    all
 }
 
 fn sources_with_parts(root: &Path) -> Vec<(PathBuf, String)> {
@@ -201,7 +188,9 @@ fn every_part_imports_only_what_it_may() {
     let mut wrong = Vec::new();
     for (root, allowed) in packages() {
         for (file, part) in sources_with_parts(&root) {
-            if ["lib", "main", "mod", "released"].contains(&part.as_str()) {
+            let is_in_library = root == repository().join("src");
+            let sees_all = ["bin", "internal"].contains(&part.as_str()) || TOOLS.contains(&part.as_str());
+            if part == "lib" || is_in_library && sees_all {
                 continue;
             }
             let may = allowed.get(part.as_str()).unwrap_or_else(|| panic!("{part} is not in the table"));
@@ -209,7 +198,7 @@ fn every_part_imports_only_what_it_may() {
                 let fine =
                     import == part || LEAVES.contains(&import.as_str()) || may.contains(&import.as_str());
                 let is_test = file.parent().is_some_and(|folder| folder.ends_with("tests"));
-                if !(fine || is_test && import == "lab") {
+                if !(fine || is_test && TOOLS.contains(&import.as_str())) {
                     wrong.push(format!("{}: {part} may not import {import}", file.display()));
                 }
             }
@@ -218,22 +207,30 @@ fn every_part_imports_only_what_it_may() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// The paths of the releases, such as `crate::raft`, lead into the shell. Those of the core begin with `crate::core`.
 #[test]
-fn the_product_uses_nothing_of_the_shell() {
-    let [(root, _), _] = packages();
-    let list = std::fs::read_to_string(root.join("released/mod.rs")).unwrap();
-    let modules = list.lines().filter_map(|line| line.strip_prefix("pub mod ")?.split([';', ' ']).next());
-    let shell: Vec<&str> = modules.chain(["released"]).collect();
-    assert!(shell.contains(&"raft"), "the modules of the shell were not found: {shell:?}");
-    let mut wrong = Vec::new();
-    for (file, _) in sources_with_parts(&root).iter().filter(|(_, part)| part != "released") {
-        let paths = circles::paths(&code(&std::fs::read_to_string(file).unwrap()));
-        let first = |path: &String| path.strip_prefix("crate::")?.split("::").next().map(str::to_owned);
-        let used = paths.iter().filter(|path| first(path).is_some_and(|name| shell.contains(&name.as_str())));
-        wrong.extend(used.map(|path| format!("{}: {path}", file.display())));
+fn the_state_machine_knows_neither_the_world_nor_messages() {
+    let root = repository().join("crates/mvcc");
+    let manifest = std::fs::read_to_string(root.join("Cargo.toml")).unwrap();
+    assert!(!manifest.contains("tokio") && !manifest.contains("futures"), "{manifest}");
+    for (file, part) in sources_with_parts(&root.join("src")) {
+        let source = std::fs::read_to_string(&file).unwrap();
+        let product = source
+            .split(
+                "#[cfg(test)]
+mod tests {",
+            )
+            .next()
+            .unwrap();
+        let product = product.replace(
+            "#[cfg(test)]
+use setstone_base::env;",
+            "",
+        );
+        let is_impure = |path: &String| path.split("::").take(2).any(|name| ["env", "proto"].contains(&name));
+        let impure = circles::paths(&code(&product)).into_iter().find(is_impure);
+        let is_test = part == "tests" || file.ends_with("tests.rs");
+        assert!(is_test || impure.is_none(), "{}: {impure:?}", file.display());
     }
-    assert!(wrong.is_empty(), "use `crate::core::…`:\n{}", wrong.join("\n"));
 }
 
 /// A permission that nothing uses would hide the next tangle.
@@ -260,7 +257,7 @@ fn every_permission_is_used() {
 /// Otherwise a part could get past the table by naming the client's package.
 #[test]
 fn the_table_also_holds_for_imports_from_the_client() {
-    let [(root, allowed), _] = packages();
+    let [(root, allowed), ..] = packages();
     let mut wrong = Vec::new();
     for (file, part) in sources_with_parts(&root) {
         let code = code(&std::fs::read_to_string(&file).unwrap());
@@ -297,16 +294,13 @@ fn the_two_ways_of_the_standby_know_neither_each_other_nor_consensus() {
 fn sled_openraft_and_the_client_protobufs_each_have_one_home() {
     let homes: [(&str, &[&str]); 5] = [
         ("sled::", &["storage"]),
-        ("openraft::", &["raft", "lab", "released"]),
-        (
-            "etcdserverpb",
-            &["api", "client", "cli", "standby", "proto", "metrics", "lab", "internal", "released"],
-        ),
-        ("hickory_resolver", &["env", "lab"]),
+        ("openraft::", &["raft"]),
+        ("etcdserverpb", &["api", "client", "embedded", "bin", "standby", "proto", "metrics", "internal"]),
+        ("hickory_resolver", &["env"]),
         ("rustls", &["transport"]),
     ];
     let mut wrong = Vec::new();
-    for (file, part) in all_sources() {
+    for (file, part) in all_sources().into_iter().filter(|(_, part)| !TOOLS.contains(&part.as_str())) {
         let source = std::fs::read_to_string(&file).unwrap();
         let code: Vec<&str> = source.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
         for (name, may) in homes {
@@ -320,7 +314,7 @@ fn sled_openraft_and_the_client_protobufs_each_have_one_home() {
 
 #[test]
 fn imports_are_found_in_every_form() {
-    let source = "use crate::core::mvcc::State;\nuse crate::{api::{A, b}, raft, error::Error};\n// use crate::wrong;\nlet x = crate::node::f();";
+    let source = "use crate::mvcc::State;\nuse crate::{api::{A, b}, raft, error::Error};\n// use crate::wrong;\nlet x = crate::node::f();";
     assert_eq!(imports(source), ["mvcc", "api", "raft", "error", "node"]);
 }
 
@@ -354,7 +348,7 @@ fn logs_have_no_debug_output() {
     let call = |fields: &str| debug_fields(&format!("tracing::info!({fields} \"a text\");"));
     assert_eq!(call("port = ?port, ?last, %error, took = ?since(1), ?pause,"), ["port", "last"]);
     let mut wrong = Vec::new();
-    for (file, _) in all_sources().iter().filter(|(_, part)| part != "lab") {
+    for (file, _) in all_sources().iter().filter(|(_, part)| !TOOLS.contains(&part.as_str())) {
         let fields = debug_fields(&code(&std::fs::read_to_string(file).unwrap()));
         wrong.extend(fields.iter().map(|field| format!("{}: {field}", file.display())));
     }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use super::{code, sources};
 
 const PATCHES: &str = "tests/planted";
-const BUGS: &str = "src/core/env/simulated/bugs.rs";
-const SCENARIOS: &str = "src/lab/simulation/scenarios/mod.rs";
-const PLANTING: &str = "src/lab/simulation/planting.rs";
+const BUGS: &str = "crates/base/src/env/simulated/bugs.rs";
+const SCENARIOS: &str = "src/simulation/scenarios/mod.rs";
+const PLANTING: &str = "src/simulation/planting.rs";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -41,11 +41,11 @@ fn patches() -> Vec<(String, String)> {
 
 #[test]
 fn the_product_contains_no_planted_bug() {
-    for (file, code) in [code_in("src"), code_in("client/src")].concat() {
-        if !["src/lab", "src/core/env"].iter().any(|seam| file.starts_with(seam)) {
+    let seams = ["src/simulation", "src/world", "src/bin/setstone/tools", "crates/base/src/env"];
+    for (file, code) in [code_in("src"), code_in("crates")].concat() {
+        if !seams.iter().any(|seam| file.starts_with(seam)) {
             for word in ["Bug::", "Cure::"] {
-                let is_shell = file == Path::new("src/released/env.rs");
-                assert!(is_shell || !code.contains(word), "{}: move `{word}…` to a patch", file.display());
+                assert!(!code.contains(word), "{}: move `{word}…` to a patch", file.display());
             }
         }
     }
@@ -68,7 +68,7 @@ fn every_patch_applies() {
 
 #[test]
 fn every_bug_is_planted_or_retired() {
-    let (mut files, patches) = (code_in("src"), patches());
+    let (mut files, patches) = ([code_in("src"), code_in("crates")].concat(), patches());
     files.retain(|(file, _)| [PLANTING, BUGS, SCENARIOS].iter().all(|list| file != Path::new(list)));
     let at_seams: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
     let (declared, planting) = (code(&read(BUGS)), read(PLANTING));
@@ -96,7 +96,7 @@ fn every_patch_has_a_scenario() {
 
 #[test]
 fn the_tests_that_replace_retired_bugs_exist() {
-    let files = [code_in("src"), code_in("tests/members")].concat();
+    let files = [code_in("src"), code_in("crates"), code_in("tests/members")].concat();
     let planting = read(PLANTING);
     let retired = planting.split_once("const RETIRED").unwrap().1.split_once("];").unwrap().0;
     for test in retired.split('"').skip(1).step_by(2) {

@@ -1,8 +1,6 @@
-//! In the core, only the supervisor starts a task that outlives a call or a connection.
+//! In a member, only the supervisor starts a task that outlives a call or a connection.
 
-use std::path::Path;
-
-use super::{code, sources};
+use super::{TOOLS, all_sources, code, repository};
 
 /// The other places that start a task or thread: the file's name, their number in it, and what notices a panic.
 const EXCEPTIONS: &[(&str, usize, &str)] = &[
@@ -34,9 +32,16 @@ fn unsupervised(source: &str) -> usize {
 
 #[test]
 fn only_the_supervisor_starts_lasting_tasks() {
-    let (root, mut files) = (Path::new(env!("CARGO_MANIFEST_DIR")).join("src/core"), Vec::new());
-    sources(&root, &mut files);
-    files.retain(|file| !file.strip_prefix(&root).unwrap().to_string_lossy().contains("tests"));
+    let others = ["bin", "embedded"];
+    let mut files = Vec::new();
+    for (file, part) in all_sources() {
+        let path = file.strip_prefix(repository()).unwrap();
+        let is_member =
+            !path.starts_with("crates/client") && !others.contains(&&*part) && !TOOLS.contains(&&*part);
+        if is_member && !path.to_string_lossy().contains("tests") {
+            files.push(file);
+        }
+    }
     for (name, ..) in EXCEPTIONS {
         assert!(files.iter().any(|file| file.ends_with(name)), "{name} is gone");
     }

@@ -93,7 +93,7 @@ const STANDBY: &str = "{standby: {source: 'east:2379', caSecret: ca, certSecret:
 /// Sets of values, each with a part of its result.
 const VALUES: &[(&str, &str)] = &[
     ("replicaCount: 0", r#""replicas":0"#),
-    (STANDBY, r#""args":["migrate","--standby"]"#),
+    (STANDBY, r#""args":["standby","follow"]"#),
     ("networkPolicy: {allowExternalEgress: false, kubeAPIServerCIDRs: ['fd00::/64']}", "fd00::/64"),
     (
         "{automountServiceAccountToken: false, metrics: {prometheusRule: {enabled: true}}}",
@@ -175,6 +175,7 @@ const VALUES: &[(&str, &str)] = &[
         r#""storageClassName":"fast""#,
     ),
     ("{persistence: {storageClass: '-'}, global: {defaultStorageClass: slow}}", r#""storageClassName":"""#),
+    ("persistence: {enabled: false}", r#""SETSTONE_RESERVE_FILE":"false""#),
     (
         "persistence: {enabled: false, medium: Memory, size: 1Gi}",
         r#""emptyDir":{"medium":"Memory","sizeLimit":"1Gi"}"#,
@@ -333,8 +334,10 @@ fn the_pod_of_a_standby_finds_both_clusters_and_is_no_member() {
     let labels = &pod["metadata"]["labels"];
     assert_eq!(labels["app.kubernetes.io/name"], "setstone-standby");
     assert_eq!(labels["a-setstone-client"], "true", "the network policy admits it");
-    let help =
-        succeeds(&mut harness::command::command(env!("CARGO_BIN_EXE_setstone"), &["migrate", "--help"]));
+    let help = succeeds(&mut harness::command::command(
+        env!("CARGO_BIN_EXE_setstone"),
+        &["standby", "follow", "--help"],
+    ));
     let container = &pod["spec"]["containers"][0];
     let mut secrets = Vec::new();
     for variable in container["env"].as_array().unwrap() {
@@ -429,7 +432,6 @@ fn wrong_values_are_refused_by_name() {
         ("podLabels: {app.kubernetes.io/name: etcd}", "podLabels cannot change"),
         ("nodeAffinityPreset: {type: hard}", "nodeAffinityPreset.key"),
         ("{autoCompactionMode: revision, autoCompactionRetention: 5h}", "autoCompactionRetention must"),
-        ("{namespaceOverride: null, backup: {to: '', changes: true}}", "backup.changes has no effect"),
         ("quota: 2.6Gi", "persistence.size of 8244Mi"),
         ("certManager: {enabled: false, duration: 9h, renewBefore: 540m}", "renewBefore must be shorter"),
     ] {

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use harness::command::{succeeds, tool};
 use serde_json::Value;
 use setstone::Metrics;
-use setstone::identity::NodeId;
-use setstone::metrics::{ClusterView, PeerLabel, RequestKind};
+use setstone::internal::metrics::{ClusterView, PeerLabel, RequestKind};
+use setstone_base::identity::NodeId;
 
 use super::kinds::documents;
 use super::root;

@@ -2,10 +2,10 @@
 
 use harness::waiting::soon;
 use setstone::client::{Client, Compact, Kv, Txn, TxnOp};
-use setstone::limits;
-use setstone::proto::etcdserverpb as pb;
-use setstone::proto::etcdserverpb::kv_client::KvClient;
 use setstone::testing::TestCluster;
+use setstone_base::limits;
+use setstone_base::proto::etcdserverpb as pb;
+use setstone_base::proto::etcdserverpb::kv_client::KvClient;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

@@ -18,10 +18,10 @@ use setstone::Error;
 use setstone::client::{
     Client, Connection, Consistency, Credentials, Endpoint, Kv, Options, Range, Remote, Watch, Watched,
 };
-use setstone::proto::authpb;
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item, Lease, Repeat};
 use setstone::testing::TestCluster;
+use setstone_base::proto::authpb;
+use setstone_base::proto::content::item::Item as Kind;
+use setstone_base::proto::content::{Change, Head, Item, Lease, Repeat};
 
 use crate::support::known_leader;
 

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeSet;
 
-use setstone::identity::NodeId;
-use setstone::membership::Change;
+use setstone::internal::membership::Change;
+use setstone_base::identity::NodeId;
 
 use super::state::{Broken, Durable, Lead, Members, Said, World, ZOMBIE, last_members};
 

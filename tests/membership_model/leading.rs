@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use setstone::identity::{ClusterId, Level, Member, NodeId, Ordinal};
-use setstone::limits;
-use setstone::membership::{Applicant, Change, Leading, may_join};
-use setstone::mvcc::cluster::{ClusterCommand, Touched};
+use setstone::internal::membership::{Applicant, Change, Leading, may_join};
+use setstone_base::identity::{ClusterId, Level, Member, NodeId, Ordinal};
+use setstone_base::limits;
+use setstone_mvcc::cluster::{ClusterCommand, Touched};
 
 use super::model::Model;
 use super::state::{Broken, File, PODS, Said, World, replay};
@@ -114,7 +114,7 @@ impl World {
         let before = replay(log, log.len() as u8);
         let mut after = before.0.clone();
         let command = ClusterCommand::Admit { ordinal, nonce };
-        after.apply(&command, log.len() as u64 + 1, &mut Touched::default());
+        after.run(&command, log.len() as u64 + 1, &mut Touched::default());
         if after != before.0 {
             self.append(at, Said::Admit(ordinal, nonce));
             self.wants_learner(at, ordinal, nonce);

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use setstone::identity::Ordinal;
-use setstone::internal::{Location, Observed, next_step};
-use setstone::membership::{
+use setstone::internal::membership::{
     Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, Needed, decide, needed,
 };
+use setstone::internal::membership::{Observed, next_step};
+use setstone_base::identity::Ordinal;
+use setstone_base::status::Location;
 
 /// A mistake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -77,7 +78,8 @@ impl Rules {
             }
             Mistake::SizeUnknownIsOne => {
                 if matches!(view.desired, Desired::Unknown(_)) {
-                    view.desired = Desired::Known(setstone::identity::OrdinalRange { start: 0, size: 1 });
+                    view.desired =
+                        Desired::Known(setstone_base::identity::OrdinalRange { start: 0, size: 1 });
                 }
             }
             _ => {}

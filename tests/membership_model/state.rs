@@ -12,9 +12,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::LocalKey;
 
-use setstone::identity::{Boot, ClusterId, DiskIdentity, DiskState, Member, Membership, NodeId, Ordinal};
-use setstone::membership::{Disk, Held, LogId, Vote};
-use setstone::mvcc::cluster::{Cluster, ClusterCommand, Mark, Touched};
+use setstone::internal::membership::{Disk, Held, LogId, Vote};
+use setstone_base::identity::{
+    Boot, ClusterId, DiskIdentity, DiskState, Member, Membership, NodeId, Ordinal,
+};
+use setstone_mvcc::cluster::{Cluster, ClusterCommand, Mark, Touched};
 
 /// Number of ordinals.
 pub const PODS: usize = 3;
@@ -182,11 +184,11 @@ fn replay_entries(entries: &[Entry]) -> Replayed {
             }
             Said::Admit(ordinal, nonce) => {
                 let command = ClusterCommand::Admit { ordinal: *ordinal, nonce: *nonce };
-                cluster.apply(&command, index, &mut touched);
+                cluster.run(&command, index, &mut touched);
             }
             Said::Marks(marks) => {
                 let marks = marks.iter().map(|(id, mark)| (*id, mark.real())).collect();
-                cluster.apply(&ClusterCommand::Marks(marks), index, &mut touched);
+                cluster.run(&ClusterCommand::Marks(marks), index, &mut touched);
             }
         }
     }

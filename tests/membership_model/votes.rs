@@ -5,10 +5,10 @@
 
 use std::collections::BTreeSet;
 
-use setstone::identity::{NodeId, OrdinalRange};
-use setstone::internal::{Observed, next_step};
-use setstone::membership::{Change, Desired, Leading};
-use setstone::mvcc::cluster::Admission;
+use setstone::internal::membership::{Change, Desired, Leading};
+use setstone::internal::membership::{Observed, next_step};
+use setstone_base::identity::{NodeId, OrdinalRange};
+use setstone_mvcc::cluster::Admission;
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::rules::locations;

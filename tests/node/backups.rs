@@ -4,9 +4,9 @@ use std::sync::atomic::Ordering;
 
 use harness::waiting::{LOOK, eventually, until};
 use setstone::client::{Client, Compact, DeleteRange, Kv, Refusal, Snapshot};
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item};
 use setstone::{Error, ErrorKind};
+use setstone_base::proto::content::item::Item as Kind;
+use setstone_base::proto::content::{Change, Head, Item};
 
 use crate::members::{MIB, connection_to, with_short_logs};
 use crate::support::cluster::Members;
@@ -19,9 +19,16 @@ const STORED: u64 = RAW / 8;
 /// What the members keep free for the log.
 const FLOOR: u64 = 20 * MIB;
 
+/// Starts a member whose free space is that of its volume alone.
+async fn without_reserve_file() -> Members {
+    let mut members = with_short_logs(1);
+    members[0].config.internal.has_reserve_file = false;
+    members.started().await
+}
+
 /// Starts a member with a short log, on a volume that has `free` bytes left.
 async fn with_free(free: u64) -> Members {
-    let members = with_short_logs(1).started().await;
+    let members = without_reserve_file().await;
     let mut value = harness::noise(VALUE_BYTES / 8);
     value.resize(VALUE_BYTES, b' ');
     members[0].fill_with("k", KEYS, &value).await;
@@ -84,7 +91,7 @@ async fn restore_too_much(members: &Members) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_begins_no_segment_of_the_log_that_would_make_writes_fail() {
-    let mut members = with_short_logs(1).started().await;
+    let mut members = without_reserve_file().await;
     // Three quarters of the first segment, so the log has nothing to give back.
     members[0].fill("k", 24, VALUE_BYTES).await;
     members[0].snapshot().await;
@@ -119,7 +126,7 @@ async fn a_backup_that_is_not_fetched_gives_way_to_writes() {
     let revision = Kv::put(&store, "later", "1").await.unwrap();
     store.compact(Compact { revision, physical: true }).await.unwrap();
     store.defragment().await.unwrap();
-    let snapshots = || setstone::storage::snapshot::list(&volume, &volume.root.join("snapshots")).unwrap();
+    let snapshots = || setstone_storage::snapshot::list(&volume, &volume.root.join("snapshots")).unwrap();
     eventually("a newer snapshot", || snapshots().len() == 2).await;
     // The member makes another snapshot after this one ends, so two of them do not mean that it is still held.
     let old = snapshots().pop().unwrap();
@@ -151,7 +158,8 @@ async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
 
     // The engine holds the restored content in another area now, and remains of the refused one.
     store.backup(&file).await.unwrap();
-    let mut saved = setstone::backups::open(&setstone::env::real_files::RealFiles, file.as_ref()).unwrap();
+    let mut saved =
+        setstone_backups::open(&setstone_base::env::real_files::RealFiles, file.as_ref()).unwrap();
     let (mut leases, mut keys) = (Vec::new(), Vec::new());
     while let Some(item) = saved.next().unwrap() {
         match item.item.unwrap() {

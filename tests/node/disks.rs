@@ -9,10 +9,10 @@ use harness::command::{code, command, run, stderr};
 use harness::files::{contents, copy, edit, entries};
 use harness::waiting::Looks;
 use setstone::client::Kv;
-use setstone::config::{Cluster, Data, Maintenance, Tuning};
-use setstone::env::simulated_files::SimulatedFiles;
+use setstone::config::{Cluster, Data};
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node};
+use setstone_base::env::simulated_files::SimulatedFiles;
 
 use crate::process::{self, refused};
 use crate::support::cluster::env_with;
@@ -21,11 +21,12 @@ use crate::support::{ClientPort as _, SETSTONE};
 pub const DISK: i32 = 12;
 const LOCKED: i32 = 11;
 
-/// Returns all files below a directory, by path. The lock file is empty, and a start changes `identity` at
+/// Returns all files below a directory, by path. The lock file and the reserve hold no data, and a start changes `identity` at
 /// least by its boot counter.
 pub fn tree(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = contents(root);
     found.remove(Path::new("lock"));
+    found.remove(Path::new("probe.tmp"));
     found
 }
 
@@ -267,61 +268,31 @@ fn in_own_mounts(script: &str, directory: &Path) -> (i32, String) {
 }
 
 #[tokio::test]
-async fn a_volume_that_becomes_read_only_or_full_while_it_is_used() {
-    // The member must not watch the free space here.
-    let maintenance = Maintenance { disk_reserve_bytes: 0, ..Maintenance::default() };
-    let tuning = Tuning { maintenance, ..Tuning::default() };
-    let config = || Config { tuning: tuning.clone(), ..Config::in_memory("alone") };
-    for full in [false, true] {
-        let files = SimulatedFiles::new(7);
-        let node = Node::start_in(config(), env_with(files.clone())).await.unwrap();
-        let store = node.client();
-        Kv::put(&store, "k", "acknowledged").await.unwrap();
-        if full {
-            files.set_free(0);
-        } else {
-            files.set_read_only(true);
-        }
-        // The log can continue for a while in the space that its file already has.
-        let failed = loop {
-            if let Err(error) = Kv::put(&store, "more", harness::noise(1 << 20)).await {
-                break error;
-            }
-        };
-        assert!(
-            failed.is_outcome_unknown() || matches!(failed, Error::Storage(_) | Error::Stopped),
-            "{failed:?}"
-        );
-        let why = tokio::time::timeout(Duration::from_secs(20), node.failed()).await.unwrap().to_string();
-        let word = if full { "space" } else { "ead-only" };
-        assert!(why.contains(word), "{why}");
-        assert!(!node.health().ready);
-        node.shutdown().await;
-        drop(node);
+async fn a_volume_that_becomes_read_only_while_it_is_used() {
+    let files = SimulatedFiles::new(7);
+    let start = || setstone::internal::start_in(Config::in_memory("alone"), env_with(files.clone()));
+    let node = start().await.unwrap();
+    let store = node.client();
+    Kv::put(&store, "k", "acknowledged").await.unwrap();
+    files.set_read_only(true);
+    let failed = Kv::put(&store, "more", "v").await.unwrap_err();
+    assert!(
+        failed.is_outcome_unknown() || matches!(failed, Error::Storage(_) | Error::Stopped),
+        "{failed:?}"
+    );
+    let why = tokio::time::timeout(Duration::from_secs(20), node.failed()).await.unwrap().to_string();
+    assert!(why.contains("ead-only"), "{why}");
+    assert!(!node.health().ready);
+    node.shutdown().await;
+    drop(node);
 
-        // The member either refuses to start, or says why it is not ready. Without the cause, all data is
-        // there.
-        match Node::start_in(config(), env_with(files.clone())).await {
-            Err(error) => {
-                assert!(matches!(error, Error::Disk(_)), "{error:?}");
-                assert!(
-                    error.to_string().contains(if full { "full" } else { "read-only" })
-                        || error.to_string().contains(word),
-                    "{error}"
-                );
-            }
-            Ok(node) => {
-                assert!(full, "a read-only volume is refused");
-                node.shutdown().await;
-            }
-        }
-        files.set_free(1 << 40);
-        files.set_read_only(false);
-        let node = Node::start_in(config(), env_with(files.clone())).await.unwrap();
-        let pair = Kv::get(&node.client(), "k").await.unwrap().unwrap();
-        assert_eq!(&pair.value[..], b"acknowledged");
-        node.shutdown().await;
-    }
+    let error = start().await.err().unwrap();
+    assert!(matches!(&error, Error::Disk(text) if text.contains("read-only")), "{error:?}");
+    files.set_read_only(false);
+    let node = start().await.unwrap();
+    let pair = Kv::get(&node.client(), "k").await.unwrap().unwrap();
+    assert_eq!(&pair.value[..], b"acknowledged");
+    node.shutdown().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

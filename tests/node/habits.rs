@@ -6,11 +6,11 @@ use std::path::Path;
 use harness::ports::free_address;
 use harness::waiting::until;
 use setstone::client::{Client, Kv, Remote};
+use setstone::client::{Outcome, Put, Txn, TxnOp};
 use setstone::config::{Cluster, Data, InitialCluster, RequestLimits};
-use setstone::mvcc::command::{Outcome, Put, Txn, TxnOp};
-use setstone::proto::etcdserverpb::cluster_client::ClusterClient;
-use setstone::proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest};
 use setstone::{Config, Node};
+use setstone_base::proto::etcdserverpb::cluster_client::ClusterClient;
+use setstone_base::proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest};
 
 use crate::support::{ClientPort as _, started};
 

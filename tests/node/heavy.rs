@@ -7,12 +7,12 @@ use harness::frames::{DATA, GOAWAY, call, frame, greeting, read_frame};
 use harness::waiting::{DEADLINE, eventually, until};
 use harness::{metrics, web};
 use setstone::client::{Kv, Options, Remote};
-use setstone::proto::etcdserverpb::auth_client::AuthClient;
-use setstone::proto::etcdserverpb::kv_client::KvClient;
-use setstone::proto::etcdserverpb::watch_client::WatchClient;
-use setstone::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
-use setstone::proto::mvccpb::KeyValue;
 use setstone::{Config, Node};
+use setstone_base::proto::etcdserverpb::auth_client::AuthClient;
+use setstone_base::proto::etcdserverpb::kv_client::KvClient;
+use setstone_base::proto::etcdserverpb::watch_client::WatchClient;
+use setstone_base::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
+use setstone_base::proto::mvccpb::KeyValue;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -233,7 +233,7 @@ async fn watch(channel: &Channel, options: pb::WatchCreateRequest) -> Streaming<
 async fn events(
     responses: &mut Streaming<pb::WatchResponse>,
     count: usize,
-) -> Vec<setstone::proto::mvccpb::Event> {
+) -> Vec<setstone_base::proto::mvccpb::Event> {
     let mut events = Vec::new();
     while events.len() < count {
         let response = responses.message().await.unwrap().unwrap();

@@ -10,11 +10,11 @@ use harness::waiting::Looks;
 use harness::web::{Reply, get, try_get};
 use setstone::client::{Client, Kv};
 use setstone::config::Cluster;
-use setstone::env::files::{File, Files, Lock, Open, Space};
-use setstone::env::simulated_files::SimulatedFiles;
-use setstone::proto::peer::membership_client::MembershipClient;
-use setstone::proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
 use setstone::{Config, Node};
+use setstone_base::env::files::{File, Files, Lock, Open, Space};
+use setstone_base::env::simulated_files::SimulatedFiles;
+use setstone_base::proto::peer::membership_client::MembershipClient;
+use setstone_base::proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
 use tonic::Code;
 
 use crate::support::channel;
@@ -72,10 +72,10 @@ impl Files for Slow {
 
 /// Returns the environment of a node that has written `k` and stopped. Its files open only while the lock is
 /// free.
-async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone::env::Env) {
+async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone_base::env::Env) {
     let held = Arc::new(RwLock::new(()));
     let env = env_with(Slow { files: SimulatedFiles::new(seed), held: held.clone() });
-    let node = Node::start_in(config, env.clone()).await.unwrap();
+    let node = setstone::internal::start_in(config, env.clone()).await.unwrap();
     Kv::put(&node.client(), "k", "v").await.unwrap();
     node.shutdown().await;
     (held, env)
@@ -94,7 +94,7 @@ async fn while_the_disk_is_opened_the_ports_answer_and_say_so() {
     let (held, env) = written(3, config()).await;
 
     let closed = held.write().unwrap();
-    let starting = tokio::spawn(Node::start_in(config(), env.clone()));
+    let starting = tokio::spawn(setstone::internal::start_in(config(), env.clone()));
     let mut looks = Looks::within(Duration::from_secs(20));
     while !try_get(admin, "/livez").await.is_ok_and(|answer| answer.status == 200) {
         looks.next("it is live").await;
@@ -142,7 +142,7 @@ async fn a_start_that_is_given_up_closes_its_ports_and_keeps_the_directory_until
     let (held, env) = written(4, config()).await;
 
     let closed = held.write().unwrap();
-    let starting = tokio::spawn(Node::start_in(config(), env.clone()));
+    let starting = tokio::spawn(setstone::internal::start_in(config(), env.clone()));
     let mut looks = Looks::within(Duration::from_secs(20));
     while try_get(admin, "/livez").await.is_err() {
         looks.next("it is live").await;
@@ -151,11 +151,11 @@ async fn a_start_that_is_given_up_closes_its_ports_and_keeps_the_directory_until
     while try_get(admin, "/livez").await.is_ok() {
         looks.next("the port is closed").await;
     }
-    let second = Node::start_in(config(), env.clone()).await.err();
+    let second = setstone::internal::start_in(config(), env.clone()).await.err();
     assert!(matches!(second, Some(setstone::Error::Locked(_))), "{second:?}");
 
     drop(closed);
-    let node = crate::disks::once_unlocked(|| Node::start_in(config(), env.clone())).await;
+    let node = crate::disks::once_unlocked(|| setstone::internal::start_in(config(), env.clone())).await;
     assert!(Kv::get(&node.client(), "k").await.unwrap().is_some());
     node.shutdown().await;
 }

@@ -26,7 +26,6 @@ mod members;
 mod monitoring;
 mod pages;
 mod process;
-mod released;
 mod repairs;
 mod replaced;
 mod restarts;

@@ -8,9 +8,9 @@ use harness::waiting::until;
 use setstone::Node;
 use setstone::client::{Client, Connection, Endpoint, KeyValue, Kv, Options};
 use setstone::config::{Maintenance, Tuning};
-use setstone::env::Files;
-use setstone::env::files::Open;
-use setstone::env::real_files::RealFiles;
+use setstone_base::env::Files;
+use setstone_base::env::files::Open;
+use setstone_base::env::real_files::RealFiles;
 
 use crate::support::cluster::{Member, Members};
 use crate::support::member_status;
@@ -24,7 +24,7 @@ pub fn with_short_logs(count: u16) -> Members {
         member.config.tuning = Tuning {
             log_bytes_before_snapshot: MIB,
             log_entries_kept: 5,
-            log_segment_bytes: setstone::limits::PEER_MESSAGE_BYTES as u64,
+            log_segment_bytes: setstone_base::limits::PEER_MESSAGE_BYTES as u64,
             maintenance: Maintenance { disk_reserve_bytes: 4 * MIB, ..Maintenance::default() },
             ..Tuning::default()
         };
@@ -75,7 +75,7 @@ impl Member {
     }
 
     fn newest_snapshot(&self) -> u64 {
-        let listed = setstone::storage::snapshot::list(&RealFiles, &self.volume.root.join("snapshots"));
+        let listed = setstone_storage::snapshot::list(&RealFiles, &self.volume.root.join("snapshots"));
         listed.unwrap().first().map_or(0, |snapshot| snapshot.id.index)
     }
 

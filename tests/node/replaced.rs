@@ -8,8 +8,8 @@ use std::time::Duration;
 use harness::files::copy;
 use harness::waiting::Looks;
 use setstone::client::{Client, Consistency, Kv, Range};
-use setstone::identity::NodeId;
 use setstone::testing::TestCluster;
+use setstone_base::identity::NodeId;
 
 use crate::support::known_leader;
 

@@ -6,9 +6,9 @@ use std::time::Duration;
 use harness::Member;
 use setstone::client::{Client, Kv};
 use setstone::config::Data;
-use setstone::proto::etcdserverpb::HashRequest;
-use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use setstone::{Config, Node};
+use setstone_base::proto::etcdserverpb::HashRequest;
+use setstone_base::proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::time::Instant;
 
 use crate::process;

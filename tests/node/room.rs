@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use harness::waiting::{eventually, until};
 use setstone::client::{Client, Compact, Kv};
-use setstone::proto::content::item::Item as Kind;
-use setstone::proto::content::{Change, Head, Item};
+use setstone_base::proto::content::item::Item as Kind;
+use setstone_base::proto::content::{Change, Head, Item};
 
 use crate::disks::kept;
 use crate::members::{MIB, connection_to, with_short_logs};
@@ -109,7 +109,9 @@ async fn a_member_at_its_quota_catches_up_is_repaired_and_joins_anew() {
         writing_beside(&members, 0, what, members.all_serve()).await;
         holds_all(&members, 2).await;
         assert!(members[2].node().metrics().snapshots_received.get() > 0, "{what}");
-        eventually("one copy", || members[2].volume.used() < QUOTA + 32 * MIB).await;
+        let reserve = || root.join("probe.tmp").metadata().map_or(0, |about| about.len());
+        eventually("one copy", || members[2].volume.used().saturating_sub(reserve()) < QUOTA + 32 * MIB)
+            .await;
     }
     members.stop_all().await;
 }
@@ -153,25 +155,21 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_volume_costs_no_state_and_a_rebuild_takes_no_room() {
     let mut members = at_quota(1, 1 << 40).await;
+    eventually("a reserve", || members[0].metric("setstone_reserve_file_bytes") > 0.0).await;
     members.stop_all().await;
     let volume = members[0].volume.clone();
     let pages =
         || kept(&volume.root.join("state/pages")).into_iter().filter(|(_, bytes)| bytes.len() as u64 > MIB);
     let before: Vec<_> = pages().collect();
-    // The identity file fits, and the tree does not.
-    volume.total.store(volume.used() + 8_192, Ordering::Relaxed);
-    let refused = members[0].try_start().await.unwrap_err().to_string();
-    assert!(refused.contains("engine") && refused.contains("space"), "{refused}");
-    assert!(pages().eq(before));
-
     for is_rebuilt in [false, true] {
-        volume.total.store(volume.used() + 16 * MIB, Ordering::Relaxed);
+        volume.total.store(volume.used(), Ordering::Relaxed);
         if is_rebuilt {
             std::fs::remove_dir_all(volume.root.join("state")).unwrap();
         }
         members[0].start().await;
         holds_all(&members, 0).await;
         assert_eq!(members[0].node().metrics().state_rebuild_seconds.get() > 0.0, is_rebuilt);
+        assert!(is_rebuilt || pages().eq(before.clone()));
         members.stop_all().await;
     }
 }

@@ -7,12 +7,10 @@ use harness::command::{command, run_async, said};
 use harness::waiting::{DEADLINE, until};
 use serde_json::{Value, json};
 use setstone::client::{Client, Kv, Options, Remote};
-use setstone::config::Data;
-use setstone::{Config, ErrorKind, Node};
+use setstone::{ErrorKind, Node};
 use tokio::time::Instant;
 
 use crate::members::with_short_logs;
-use crate::snapshots::first_level_volume;
 
 /// Runs a command of the binary against a member. Returns what it prints, or its error.
 async fn cli(member: SocketAddr, line: &str) -> Result<String, String> {
@@ -81,27 +79,4 @@ async fn a_client_that_rewrites_one_key_without_end_stops_no_other_and_is_in_the
         text.lines().filter(|line| line.contains(r#""address":"embedded""#) && line.contains("a/1")).count(),
         200
     );
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_below_level_4_takes_no_limit_and_no_event_that_names_keys() {
-    let volume = tempfile::tempdir().unwrap();
-    first_level_volume(volume.path()).await;
-    let config = Config { data: Data::Directory(volume.path().into()), ..Config::in_memory("alone") };
-    let builder = Node::builder()
-        .config(config)
-        .set("level-delay", "1h")
-        .set("compact-near-quota", "false")
-        .set("quota-backend-bytes", "1MiB")
-        .set("listen-client", "127.0.0.1:0");
-    let old = builder.start().await.unwrap();
-    old.ready(Instant::now() + DEADLINE).await.unwrap();
-    let refusal = cli(old.addresses().client, "limit set a/ --keys 1").await.unwrap_err();
-    assert!(refusal.contains("limits need level 4"), "{refusal}");
-    let store = old.client();
-    until("NOSPACE", async || Kv::put(&store, "/r/secret/k", vec![b'v'; 256 << 10]).await.err()).await;
-    let events =
-        async || cli(old.addresses().client, "events").await.ok().filter(|all| all.contains("NOSPACE"));
-    assert!(!until("the event", events).await.contains("secret"));
-    old.shutdown().await;
 }

@@ -1,10 +1,9 @@
-//! Volumes whose log was cut behind a snapshot. At the first level, a snapshot is one file. After that
-//! it shares the files of the history with the state.
+//! Volumes whose log was cut behind a snapshot. A snapshot shares the files of the history with the state.
+//! Without hard links, it is one file.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 
 use harness::command::{run, stdout};
@@ -12,61 +11,32 @@ use harness::files::{contents, edit, entries};
 use harness::waiting::eventually;
 use setstone::client::{Client, Compact, Kv};
 use setstone::config::Tuning;
-use setstone::env::{self, Env};
-use setstone::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, Member, NodeId};
-use setstone::storage::{Log, log};
 use setstone::{Config, Node};
 use tokio::time::Instant;
 
 use crate::disks::{DISK, alone, kept, not_ready, segment};
+use crate::support::cluster::env_with;
 use crate::support::setstone;
+use crate::support::volume::Volume;
 
-/// The delay of the newest level, and the ending of the snapshots' names.
-const KINDS: [(Duration, &str); 2] = [(Duration::from_hours(1), "snapshot"), (Duration::ZERO, "linked")];
+/// The endings of the snapshots' names.
+const KINDS: [&str; 2] = ["snapshot", LINKED];
+const LINKED: &str = "linked";
 
-/// Creates the volume of an empty cluster of one member, at the first level.
-pub(crate) async fn first_level_volume(directory: &Path) {
-    let env = Env {
-        clock: Arc::new(env::clock::SystemClock),
-        random: Arc::new(env::random::SystemRandom),
-        files: Arc::new(env::real_files::RealFiles),
-        network: Arc::new(env::network::Tcp::default()),
-        names: Arc::new(env::real_names::Dns::at(&[]).unwrap()),
-        tasks: Arc::new(env::tasks::Threads),
-        owner: None,
-    };
-    let node_id = NodeId::new(0, 1);
-    let own = Member { node_id, name: "alone".into(), ..Member::default() };
-    let payload = setstone::raft::recovery_entries(node_id, own, 0).unwrap().remove(0);
-    let options =
-        log::Options { segment_bytes: setstone::limits::PEER_MESSAGE_BYTES as u64, ..Default::default() };
-    Log::create(&env, &directory.join("log"), options).unwrap();
-    let (log, _) = Log::open(&env, &directory.join("log"), options).unwrap();
-    log.append(vec![log::Entry { id: log::LogId { term: 0, index: 0 }, payload }], Box::new(Result::unwrap));
-    log.save_vote(log::Vote { term: 1, node: Some(node_id.0), committed: false }, Box::new(Result::unwrap));
-    log.close().await;
-    let (cluster, state) = (ClusterId(7), DiskState::Member);
-    let identity = DiskIdentity {
-        cluster,
-        supersedes: Vec::new(),
-        node_id,
-        ordinal: 0,
-        state,
-        boot: 1,
-        last_stop: None,
-    };
-    IdentityFile::new(env.files, directory).store(&identity).unwrap();
+/// Starts a member on a file system that gives its snapshots this ending.
+async fn start(directory: &Path, ending: &str, tuning: Tuning) -> Node {
+    let mut volume = Volume::new(directory.into());
+    volume.has_hard_links = ending == LINKED;
+    let env = env_with(volume);
+    Box::pin(setstone::internal::start_in(Config { tuning, ..alone(directory) }, env)).await.unwrap()
 }
 
 /// Creates a volume whose log was purged behind a snapshot of this kind.
-async fn cut_volume(directory: &Path, (level_delay, ending): (Duration, &str)) {
-    if !level_delay.is_zero() {
-        first_level_volume(directory).await;
-    }
+async fn cut_volume(directory: &Path, ending: &str) {
     let tuning = Tuning { log_bytes_before_snapshot: 256 << 10, log_entries_kept: 10, ..Tuning::default() };
-    let log_segment_bytes = setstone::limits::PEER_MESSAGE_BYTES as u64;
-    let tuning = Tuning { log_segment_bytes, level_delay, ..tuning };
-    let node = Node::start(Config { tuning, ..alone(directory) }).await.unwrap();
+    let log_segment_bytes = setstone_base::limits::PEER_MESSAGE_BYTES as u64;
+    let tuning = Tuning { log_segment_bytes, ..tuning };
+    let node = start(directory, ending, tuning).await;
     let store = node.client();
     Kv::put(&store, "first", "1").await.unwrap();
     let first = segment(directory);
@@ -110,12 +80,12 @@ async fn a_snapshot_that_is_damaged() {
     }
 }
 
-async fn damaged_snapshot(kind: (Duration, &str)) {
+async fn damaged_snapshot(kind: &str) {
     let directory = tempfile::tempdir().unwrap();
     cut_volume(directory.path(), kind).await;
     // The state may be lost, because the snapshot has it.
     std::fs::remove_dir_all(directory.path().join("state")).unwrap();
-    let node = Node::start(alone(directory.path())).await.unwrap();
+    let node = start(directory.path(), kind, Tuning::default()).await;
     assert!(Kv::get(&node.client(), "last").await.unwrap().is_some());
     assert_eq!(node.client().get_prefix("k").await.unwrap().len(), 64);
     node.shutdown().await;
@@ -124,7 +94,7 @@ async fn damaged_snapshot(kind: (Duration, &str)) {
     damage_snapshots(directory.path());
     let mut before = kept(directory.path());
     for _ in 0..2 {
-        let node = Node::start(alone(directory.path())).await.unwrap();
+        let node = start(directory.path(), kind, Tuning::default()).await;
         let text = not_ready(&node, &["the disk is lost", "/snapshots/"]).await;
         assert!(text.contains("checksum") || text.contains("damage"), "{text}");
         node.shutdown().await;
@@ -154,18 +124,18 @@ async fn a_snapshot_that_is_damaged_beside_a_sound_state_is_made_anew() {
     }
 }
 
-async fn anew_after_damage(kind: (Duration, &str)) {
+async fn anew_after_damage(kind: &str) {
     let directory = tempfile::tempdir().unwrap();
     cut_volume(directory.path(), kind).await;
     for snapshot in snapshots(directory.path()) {
         let file = if snapshot.is_dir() { snapshot.join("content") } else { snapshot };
         edit(&file, |bytes| bytes[20] ^= 1);
     }
-    let node = Node::start(alone(directory.path())).await.unwrap();
+    let node = start(directory.path(), kind, Tuning::default()).await;
     eventually("another snapshot", || node.metrics().snapshots_made.get() > 0).await;
     node.shutdown().await;
     std::fs::remove_dir_all(directory.path().join("state")).unwrap();
-    let node = Node::start(alone(directory.path())).await.unwrap();
+    let node = start(directory.path(), kind, Tuning::default()).await;
     assert!(Kv::get(&node.client(), "last").await.unwrap().is_some());
     node.shutdown().await;
 }
@@ -175,7 +145,7 @@ async fn anew_after_damage(kind: (Duration, &str)) {
 #[tokio::test]
 async fn damage_to_what_state_and_snapshot_share_loses_the_disk() {
     let directory = tempfile::tempdir().unwrap();
-    cut_volume(directory.path(), KINDS[1]).await;
+    cut_volume(directory.path(), LINKED).await;
     damage_snapshots(directory.path());
     let node = Node::start(alone(directory.path())).await.unwrap();
     assert!(node.client().get_prefix("").await.is_err(), "it is not whole");
@@ -188,7 +158,7 @@ async fn damage_to_what_state_and_snapshot_share_loses_the_disk() {
 #[tokio::test]
 async fn check_reads_the_pages_of_a_linked_snapshot() {
     let directory = tempfile::tempdir().unwrap();
-    cut_volume(directory.path(), KINDS[1]).await;
+    cut_volume(directory.path(), LINKED).await;
     let check = || {
         let output = run(setstone(&["check"]).arg(directory.path()));
         (output.status.code(), stdout(&output).to_owned())
@@ -224,7 +194,7 @@ fn taken(directory: &Path) -> u64 {
 #[tokio::test]
 async fn what_was_compacted_or_defragmented_gives_its_space_back() {
     let directory = tempfile::tempdir().unwrap();
-    cut_volume(directory.path(), KINDS[1]).await;
+    cut_volume(directory.path(), LINKED).await;
     let tuning = Tuning { log_bytes_before_snapshot: 1 << 20, ..Tuning::default() };
     let node = Node::start(Config { tuning, ..alone(directory.path()) }).await.unwrap();
     let store = node.client();

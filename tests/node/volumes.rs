@@ -1,22 +1,22 @@
 //! Volumes that are really full: small file systems, which the tests mount in namespaces of their own.
 
-use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use harness::waiting::Looks;
 use harness::{Member, Volume};
 use setstone::Error;
-use setstone::client::{Client, Kv};
-use setstone::env::Files;
-use setstone::env::real_files::RealFiles;
+use setstone::client::{Client, Compact, Kv};
+use setstone_base::env::Files;
+use setstone_base::env::real_files::RealFiles;
+use setstone_base::env::tasks::Threads;
+use setstone_storage::engine::state::{EngineKind, open_state_with_reserve};
+use setstone_storage::{Batch, DataDirectory};
 
-use crate::disks::{DISK, kept, tree};
-use crate::process::{self, refused_under};
+use crate::disks::tree;
+use crate::process;
 use crate::support::ClientPort as _;
-
-async fn refused_on(volume: &Volume) -> (i32, String) {
-    refused_under(&volume.under(), &volume.inside(), ARGUMENTS).await
-}
 
 async fn start_on(volume: &Volume, more: &[&str]) -> Member {
     process::start_under(&volume.under(), &volume.inside(), &[ARGUMENTS, more].concat()).await
@@ -24,8 +24,8 @@ async fn start_on(volume: &Volume, more: &[&str]) -> Member {
 
 /// Smallest segments, so that a small volume is soon full.
 const ARGUMENTS: &[&str] = &["--log-segment", "8MiB"];
-/// Keeps a member from watching the free space.
-const CARELESS: &[&str] = &["--disk-reserve", "0"];
+/// Keeps a member from watching the free space, and from owning any.
+const CARELESS: &[&str] = &["--disk-reserve", "0", "--reserve-file=false"];
 
 /// Returns whether a write was refused because the store must not grow.
 fn no_space(error: &Error) -> bool {
@@ -35,6 +35,13 @@ fn no_space(error: &Error) -> bool {
 
 fn says_full(text: &str) -> bool {
     text.contains("No space left") || text.contains("full")
+}
+
+/// Waits until the member waits for space. It must be unready, and live.
+async fn waits_for_space(member: &mut Member) {
+    let says_so = |member: &Member| member.http("/status").body.contains("no reserve is left");
+    member.until("it waits for space", says_so).await;
+    assert_eq!([member.http("/readyz").status, member.http("/livez").status], [503, 200]);
 }
 
 #[tokio::test]
@@ -66,24 +73,66 @@ async fn a_full_volume_is_told_and_left_alone() {
     member.serves().await;
     Kv::put(&member.remote(), "k", "acknowledged").await.unwrap();
     assert_eq!(member.terminate().await, 0);
+}
 
-    // The volume now belongs to a member.
-    volume.fill(usize::MAX);
-    let before = tree(&volume.outside());
-    for _ in 0..2 {
-        let (code, text) = refused_on(&volume).await;
-        assert_eq!(code, DISK, "{text}");
-        assert!(says_full(&text), "{text}");
-        let mut after = tree(&volume.outside());
-        // There was no space to write down the next boot.
-        after.remove(Path::new("identity.new"));
-        assert!(after == before, "{:?} became {:?}", before.keys(), after.keys());
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: needs root"]
+async fn with_its_reserve_a_member_starts_deletes_and_compacts_on_a_full_volume() {
+    let volume = Volume::new(256);
+    let mut member = start_on(&volume, &[]).await;
+    let lease = member.remote().grant(0, 600).await.unwrap().value.id;
+    for number in 0..70 {
+        Kv::put(&member.remote(), format!("k{}/{number}", number % 10), harness::noise(1_000_000))
+            .await
+            .unwrap();
     }
-    volume.free();
-    let member = start_on(&volume, &[]).await;
-    let pair = Kv::get(&member.remote(), "k").await.unwrap().unwrap();
-    assert_eq!(&pair.value[..], b"acknowledged");
+    let reserve = || volume.outside().join("probe.tmp").metadata().map_or(0, |about| about.len());
+    member.until("the reserve is allocated", |_| reserve() > 24 << 20).await;
     assert_eq!(member.terminate().await, 0);
+
+    volume.fill(usize::MAX);
+    let member = start_on(&volume, &[]).await;
+    let store = member.remote();
+    // This one goes to sled.
+    store.revoke(lease).await.unwrap();
+    for group in 1..10 {
+        assert_eq!(Kv::delete_prefix(&store, format!("k{group}/")).await.unwrap(), 7);
+    }
+    let revision = store.status().await.unwrap().header.revision;
+    store.compact(Compact { revision, physical: true }).await.unwrap();
+    let mut looks = Looks::within(Duration::from_mins(1));
+    while let Err(error) = Kv::put(&store, "again", "1").await {
+        assert!(no_space(&error), "{error:?}");
+        looks.next("the compaction has made room").await;
+    }
+    assert_eq!(store.get_prefix("k").await.unwrap().len(), 7);
+    assert_eq!(member.terminate().await, 0);
+}
+
+#[test]
+#[ignore = "slow: needs root"]
+fn sled_gets_the_room_to_open_many_keys_and_delete_them_on_a_full_volume() {
+    const KEYS: u32 = 200_000;
+    let volume = Volume::new(256);
+    let (files, path) = (Arc::new(RealFiles), volume.outside().join("state"));
+    let directory = DataDirectory::open(files, &volume.outside()).unwrap();
+    let kind = EngineKind::Disk { cache_bytes: 0 };
+    let open = || open_state_with_reserve(directory.reserve(), &Threads, &path, kind).unwrap().engine;
+    let key = |number: u32| Bytes::from(format!("s{:08x}", number.wrapping_mul(0x9e37_79b9)));
+    let engine = open();
+    for number in 0..KEYS {
+        engine.commit(Batch { puts: vec![(key(number), key(number))], deletes: Vec::new() }).unwrap();
+    }
+    engine.close().unwrap();
+    directory.reserve().enable();
+    directory.reserve().resize(100 << 20).unwrap();
+
+    volume.fill(usize::MAX);
+    let engine = open();
+    for number in (0..KEYS).step_by(10) {
+        engine.commit(Batch { puts: Vec::new(), deletes: vec![key(number)] }).unwrap();
+    }
+    engine.close().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,27 +152,20 @@ async fn a_volume_that_fills_up_under_load_loses_nothing_that_was_acknowledged()
         assert!(acknowledged < 1_000, "it is larger than it should be");
     };
     assert!(acknowledged > 50, "{acknowledged} before {failed}");
-    assert_eq!(member.exit_code().await, 1, "it cannot go on");
-    let said = member.log();
-    assert!(says_full(&said), "{said}");
+    waits_for_space(&mut member).await;
+    assert_eq!(member.terminate().await, 0);
 
-    // Further attempts change nothing: the member reports the problem and ends, and its log stays as it was.
-    let log_files = || {
-        let mut files = kept(&volume.outside());
-        files.retain(|path, _| path.starts_with("log"));
-        files
-    };
-    let before = log_files();
-    for _ in 0..2 {
-        volume.fill(usize::MAX);
-        let (code, text) = refused_on(&volume).await;
-        assert_eq!(code, DISK, "{text}");
-        assert!(says_full(&text), "{text}");
-        assert!(log_files() == before, "its log is another one");
-    }
+    // A start waits too, and SIGTERM ends it.
+    volume.fill(usize::MAX);
+    let spawn = || process::spawn(&volume.under(), &volume.inside(), &[ARGUMENTS, CARELESS].concat());
+    let mut member = spawn();
+    waits_for_space(&mut member).await;
+    assert_eq!(member.terminate().await, 0);
 
+    let mut member = spawn();
+    waits_for_space(&mut member).await;
     volume.free();
-    let member = start_on(&volume, CARELESS).await;
+    member.serves().await;
     let store = member.remote();
     for number in 0..acknowledged {
         let pair = Kv::get(&store, format!("k{number}")).await.unwrap();
@@ -152,6 +194,8 @@ async fn a_volume_that_is_watched_is_refused_before_it_is_full_and_goes_on_by_it
     assert!(no_space(&refused), "{refused:?} after {acknowledged}");
     assert!(acknowledged > 20, "{acknowledged}");
     assert!(RealFiles.space(&volume.root()).unwrap().free > 8 << 20, "the log finds room");
+    // The member gives back what is left of its log, which must not end the alarm.
+    volume.fill(24 << 20);
     // Reads and deletes still work, and no data is lost.
     for number in 0..acknowledged {
         let pair = Kv::get(&store, format!("k{number}")).await.unwrap();

@@ -25,7 +25,7 @@ pub fn java(class: &str) -> (Vec<Command>, Command) {
 
 pub fn node(package: &str, script: &str) -> (Vec<Command>, Command) {
     let target = built(&format!("{package}-{script}"));
-    let mut copy = command("cp", &["package.json", "package-lock.json", script], package);
+    let mut copy = command("cp", &["-R", "package.json", "package-lock.json", script], package);
     copy.arg(&target);
     let mut install = Command::new("npm");
     install.args(["ci", "--no-audit", "--no-fund", "--ignore-scripts"]).current_dir(&target);

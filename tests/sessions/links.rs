@@ -112,7 +112,7 @@ async fn leaves_a_member_that_is_cut_off(library: &str) {
             measure(&store(), program(library), if library == "etcd3gw" { 3 } else { 4 }, *form).await;
         failed.extend(report(&format!("{library}, {}", form.0), &calls));
     }
-    // Node's library has a channel for each host, so a refused call is repeated at the same member.
+    // Node's library has a channel for each host, so it keeps trying the member.
     failed.retain(|error, _| !(library == "node" && error.starts_with("all/")));
     assert!(failed.is_empty(), "NOTICED by {library}: {failed:#?}");
 }

@@ -6,17 +6,21 @@
 //!
 //! * `session.rs`: one program and its cluster, with a deadline
 //! * `control.rs`: the requests of a session, over TCP
+//! * `keys_page.rs`: a browser with the keys page, whose script starts its own members
 //! * `languages.rs`: how programs are built and started
 //! * `unnoticed.rs`: clients without retries run through planned operations
 //! * `links.rs`: the same clients beside a broken link between members
+//! * `pods_page.rs`: a browser with the pods page, whose script starts its own members
 //! * `balancer.rs`: one address for all members
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::disallowed_methods)]
 
 mod balancer;
 mod control;
+mod keys_page;
 mod languages;
 mod links;
+mod pods_page;
 mod session;
 #[path = "../support/mod.rs"]
 mod support;

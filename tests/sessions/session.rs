@@ -35,7 +35,7 @@ pub fn built(name: &str) -> PathBuf {
 }
 
 /// Runs a command, which must succeed. `log` receives its output.
-fn run(command: &mut Command, log: &Path, deadline: Duration) {
+pub fn run(command: &mut Command, log: &Path, deadline: Duration) {
     let file = File::create(log).unwrap();
     // A separate process group, so that its children end with it.
     let mut process = Process::start_with(command.process_group(0), |command| {

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use setstone::mvcc::KeyValue;
 use setstone::simulation::check::check;
 use setstone::simulation::history::{Action, Answer, Operation, Outcome, State};
+use setstone_mvcc::KeyValue;
 
 fn key(text: &'static str) -> Bytes {
     Bytes::from_static(text.as_bytes())

@@ -1,9 +1,9 @@
 //! Tests of the rules of a restore under load.
 
 use setstone::client::{WatchEvent, Watched};
-use setstone::mvcc::{EventKind, KeyValue};
 use setstone::simulation::exchange_check::{Call, Deed, End, MARK, check};
 use setstone::simulation::history::State;
+use setstone_mvcc::{EventKind, KeyValue};
 
 /// Revision at which the only restore replaces the content.
 const JUMP: i64 = 100;

@@ -45,6 +45,12 @@ fn most_clusters_get_the_newest_level_during_the_faults() {
 }
 
 #[test]
+fn a_tenth_of_the_clusters_begins_below_the_floor() {
+    let count = (0..1_000).map(Plan::of).filter(Plan::migrates).count();
+    assert!((70..130).contains(&count), "{count}");
+}
+
+#[test]
 fn backups_leave_most_plans_their_faults() {
     let (mut seeded, mut restoring, mut faulty) = (0, 0, 0);
     for plan in (0..1_000).map(Plan::of) {

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use setstone::mvcc::KeyValue;
 use setstone::simulation::history::State;
 use setstone::simulation::leases::{End, Ledger};
+use setstone_mvcc::KeyValue;
 
 const END: End = End { index: 9, revision: 5, moved: true, expired: true };
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use setstone::mvcc::KeyValue;
 use setstone::simulation::history::State;
 use setstone::simulation::lock_check::{Holding, check};
+use setstone_mvcc::KeyValue;
 
 fn held(token: i64, from: u64, to: u64) -> Holding {
     Holding { lock: "locks/a".into(), who: format!("h{token}"), token, from, to }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use setstone::mvcc::KeyValue;
 use setstone::simulation::history::State;
 use setstone::simulation::permission_check::{Attempt, Came, Needs, Round, check};
+use setstone_mvcc::KeyValue;
 
 fn attempt(needs: Needs, asked: u64, came: Came) -> Attempt {
     let (key, value) = ("auth/1".into(), "u1.1".into());

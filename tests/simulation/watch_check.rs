@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use setstone::client::{EventKind, Watch, WatchEvent, Watched};
-use setstone::mvcc::KeyValue;
 use setstone::simulation::history::{Action, Operation, Outcome, State};
 use setstone::simulation::watch_check::{Watching, check};
+use setstone_mvcc::KeyValue;
 
 fn kv(key: &str, create: i64, revision: i64, version: i64) -> KeyValue {
     KeyValue {

@@ -22,14 +22,15 @@ use harness::ports::free_address;
 use harness::waiting::DEADLINE;
 use setstone::client::Embedded;
 use setstone::config::{AuthConfig, Cluster, Data};
-use setstone::env::clock::SystemClock;
-use setstone::env::network::Tcp;
-use setstone::env::random::SystemRandom;
-use setstone::env::simulated_files::SimulatedFiles;
-use setstone::env::system_names::SystemNames;
-use setstone::env::tasks::Threads;
-use setstone::env::{Env, Files};
-use setstone::{Config, Error, Node, limits};
+use setstone::{Config, Error, Node};
+use setstone_base::env::clock::SystemClock;
+use setstone_base::env::network::Tcp;
+use setstone_base::env::random::SystemRandom;
+use setstone_base::env::simulated_files::SimulatedFiles;
+use setstone_base::env::system_names::SystemNames;
+use setstone_base::env::tasks::Threads;
+use setstone_base::env::{Env, Files};
+use setstone_base::limits;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
@@ -136,7 +137,8 @@ impl Member {
 
     pub async fn try_start(&mut self) -> Result<(), Error> {
         self.config.validate().unwrap();
-        self.node = Some(Box::pin(Node::start_in(self.config.clone(), self.env.clone())).await?);
+        self.node =
+            Some(Box::pin(setstone::internal::start_in(self.config.clone(), self.env.clone())).await?);
         Ok(())
     }
 
@@ -190,6 +192,5 @@ pub fn env_with(files: impl Files + 'static) -> Env {
         network: Arc::new(Tcp::default()),
         names: Arc::new(SystemNames::default()),
         tasks: Arc::new(Threads),
-        owner: None,
     }
 }

@@ -31,7 +31,7 @@ pub fn setstone(arguments: &[&str]) -> Command {
 
 /// Starts a member in this process, and waits until it is ready.
 pub async fn started(config: Config) -> Node {
-    let node = Node::start(config).await.unwrap();
+    let node = Box::pin(Node::start(config)).await.unwrap();
     ready(&node).await;
     node
 }

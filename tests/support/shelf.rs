@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use harness::certificates::Authority;
 use setstone::client::ClientTls;
-use setstone::transport::tls;
+use setstone::internal::transport::tls;
 
 /// Directory for certificates, keys and lists.
 pub struct Shelf(tempfile::TempDir);

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use harness::files::files_below;
-use setstone::env::Files;
-use setstone::env::files::{About, File, Lock, Open, Space};
-use setstone::env::real_files::RealFiles;
+use setstone_base::env::Files;
+use setstone_base::env::files::{About, File, Lock, Open, Space};
+use setstone_base::env::real_files::RealFiles;
 
 /// Size of a new volume, which no test fills.
 const UNLIMITED: u64 = 1 << 40;
@@ -20,13 +20,14 @@ const UNLIMITED: u64 = 1 << 40;
 pub struct Volume {
     pub root: PathBuf,
     pub total: Arc<AtomicU64>,
+    pub has_hard_links: bool,
     /// Open files take space also without a name.
     open: Arc<Mutex<Vec<Weak<std::fs::File>>>>,
 }
 
 impl Volume {
     pub fn new(root: PathBuf) -> Self {
-        Self { root, total: Arc::new(AtomicU64::new(UNLIMITED)), open: Arc::default() }
+        Self { root, total: Arc::new(AtomicU64::new(UNLIMITED)), has_hard_links: true, open: Arc::default() }
     }
 
     /// Returns the bytes in use. A file with several names counts once.
@@ -107,7 +108,11 @@ impl Files for Volume {
         RealFiles.rename(from, to)
     }
     fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
-        RealFiles.hard_link(file, link)
+        if self.has_hard_links {
+            RealFiles.hard_link(file, link)
+        } else {
+            Err(io::ErrorKind::Unsupported.into())
+        }
     }
     fn is_linked(&self, file: &Path) -> io::Result<bool> {
         RealFiles.is_linked(file)

@@ -103,7 +103,7 @@ impl Member {
 
     pub async fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T> {
         let work = match request {
-            Request::Measure(_, duration) => 2 * duration,
+            Request::Measure(_, duration) | Request::MeasureAlone(.., duration) => 2 * duration,
             Request::IsLeader | Request::Fill | Request::Verify => Duration::ZERO,
         };
         self.send(&request).await?;

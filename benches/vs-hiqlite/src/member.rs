@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
-use crate::protocol::{Request, Start};
+use crate::protocol::{Alone, Load, Measurement, Request, Start};
 use crate::store::Store;
 use crate::{POLL_INTERVAL, Result, load};
 
@@ -33,9 +33,27 @@ pub async fn run() -> Result<()> {
             Request::Fill => load::fill(&store).await.and_then(answer),
             Request::Verify => eventually(async || load::verify(&store).await).await.and_then(answer),
             Request::Measure(load, duration) => answer(load::measure(&store, load, duration).await?),
+            Request::MeasureAlone(alone, callers, duration) => {
+                answer(measure_alone(&start, alone, callers, duration).await?)
+            }
         }?;
     }
     Ok(())
+}
+
+async fn measure_alone(
+    start: &Start,
+    alone: Alone,
+    callers: usize,
+    duration: Duration,
+) -> Result<Measurement> {
+    let directory = tempfile::tempdir_in(start.directory.parent().ok_or("the directory has no parent")?)?;
+    let store = Arc::new(Store::alone(alone, directory.path(), start.variant).await?);
+    load::fill(&store).await?;
+    load::verify(&store).await?;
+    let measurement = load::measure(&store, Load::LocalRead(callers), duration).await?;
+    store.close().await;
+    Ok(measurement)
 }
 
 fn answer(value: impl Serialize) -> Result<()> {

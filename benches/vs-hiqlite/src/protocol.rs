@@ -43,6 +43,16 @@ pub enum Request {
     Verify,
     /// Answered with a [`Measurement`].
     Measure(Load, Duration),
+    /// Fills a further store without peers, and reads it with this number of tasks. Answered with a [`Measurement`].
+    MeasureAlone(Alone, usize, Duration),
+}
+
+/// A store without peers.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub enum Alone {
+    Redb,
+    /// A single member, whose reads are linearizable.
+    Setstone,
 }
 
 /// A workload, with its number of tasks or threads.

@@ -31,6 +31,12 @@ pub fn print(rounds: &[[Round; 2]], options: &Options) {
         println!("| {name} | {} | {p50} | {p99} |", of(|calls| calls.per_second));
     }
 
+    println!("\n| redb → setstone (ratio) | reads/s |\n|---|---|");
+    for (row, (name, _)) in setstone.beside_redb.iter().enumerate() {
+        let rates = |[_, setstone]: &[Round; 2]| setstone.beside_redb[row].1.map(|reads| reads.per_second);
+        println!("| {name} | {} |", cell(rounds.iter().map(rates)));
+    }
+
     println!("\n| `BTreeMap` → live view (ratio) | ns/read |\n|---|---|");
     for threads in setstone.views.keys() {
         let nanoseconds = |reads: Measurement| 1e9 * *threads as f64 / reads.per_second;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::cluster::Cluster;
 use crate::load::KEY_COUNT;
-use crate::protocol::{Load, Measurement, Request, System};
+use crate::protocol::{Alone, Load, Measurement, Request, System};
 use crate::{CALLERS, MEMBERS, Options, Result};
 
 /// Time without calls before memory is measured.
@@ -26,6 +26,8 @@ pub struct Round {
     pub memory: Vec<(String, f64)>,
     /// Reads of a `BTreeMap` and of a view, by number of threads. Only Setstone has them.
     pub views: BTreeMap<usize, [Measurement; 2]>,
+    /// Reads of redb and of Setstone. Only Setstone's rounds have them.
+    pub beside_redb: Vec<(String, [Measurement; 2])>,
 }
 
 pub async fn run(cluster: &mut Cluster, system: System, options: &Options) -> Result<Round> {
@@ -41,8 +43,10 @@ pub async fn run(cluster: &mut Cluster, system: System, options: &Options) -> Re
     round.memory.push((format!("with {KEY_COUNT} keys"), idle_memory(cluster).await?));
 
     // Reads come first, so that they find the same state in both systems, whatever their rates of writes.
+    let mut local_reads = Vec::new();
     for (callers, text) in [(1, "1 caller".to_owned()), (CALLERS, format!("{CALLERS} callers"))] {
         let reads = measure(cluster, Role::Follower, Load::LocalRead(callers), options).await?;
+        local_reads.push((callers, text.clone(), reads));
         round.calls.push((format!("local read, {text}"), reads));
     }
     for (role, place) in [(Role::Leader, "the leader"), (Role::Follower, "a follower")] {
@@ -58,6 +62,13 @@ pub async fn run(cluster: &mut Cluster, system: System, options: &Options) -> Re
             let map = measure(cluster, Role::Follower, Load::MapRead(threads), options).await?;
             let view = measure(cluster, Role::Follower, Load::ViewRead(threads), options).await?;
             round.views.insert(threads, [map, view]);
+        }
+        for (callers, text, of_follower) in local_reads {
+            let (member, duration) = (&mut cluster.members[0], options.duration);
+            let redb = member.ask(Request::MeasureAlone(Alone::Redb, callers, duration)).await?;
+            let single = member.ask(Request::MeasureAlone(Alone::Setstone, callers, duration)).await?;
+            round.beside_redb.push((format!("serializable, on a follower, {text}"), [redb, of_follower]));
+            round.beside_redb.push((format!("linearizable, on a single member, {text}"), [redb, single]));
         }
     }
     Ok(round)

@@ -1,11 +1,13 @@
-//! The two systems behind one interface.
+//! The two systems, and redb, behind one interface.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use hiqlite::{LogSync, NodeConfig, Param, Row};
+use redb::{Durability, ReadableDatabase as _, TableDefinition};
 use setstone::client::{Client, Consistency, Embedded, Range, View};
 
-use crate::protocol::{Start, System};
+use crate::protocol::{Alone, Start, System, Variant};
 use crate::{MEMBERS, Result};
 
 /// Without a rowid, a write changes one B-tree instead of two.
@@ -14,9 +16,13 @@ const CREATE: &str = "CREATE TABLE kv (key TEXT PRIMARY KEY, value BLOB NOT NULL
 const PUT: &str = "INSERT OR REPLACE INTO kv (key, value) VALUES ($1, $2)";
 const GET: &str = "SELECT value FROM kv WHERE key = $1";
 
+const TABLE: TableDefinition<&str, &[u8]> = TableDefinition::new("kv");
+const NO_MEMBERS: &str = "redb has no members";
+
 pub enum Store {
     Hiqlite(hiqlite::Client),
-    Setstone { client: Embedded, node: setstone::Node },
+    Setstone { client: Embedded, node: setstone::Node, reads: Consistency },
+    Redb(redb::Database),
 }
 
 struct Value(Vec<u8>);
@@ -34,11 +40,31 @@ impl Store {
             System::Setstone => {
                 let builder =
                     setstone::Node::builder().peers(start.ordinal, &start.peers).data_dir(&start.directory);
-                let builder =
-                    if start.variant.caller_runtime { builder.on_caller_runtime() } else { builder };
-                let node = builder.start().await?;
-                Ok(Self::Setstone { client: node.client(), node })
+                Self::setstone(builder, start.variant, Consistency::Serializable).await
             }
+        }
+    }
+
+    pub async fn alone(alone: Alone, directory: &Path, variant: Variant) -> Result<Self> {
+        match alone {
+            Alone::Redb => Ok(Self::Redb(redb::Database::create(directory.join("kv.redb"))?)),
+            Alone::Setstone => {
+                let builder = setstone::Node::builder().data_dir(directory);
+                Self::setstone(builder, variant, Consistency::Linearizable).await
+            }
+        }
+    }
+
+    async fn setstone(builder: setstone::Builder, variant: Variant, reads: Consistency) -> Result<Self> {
+        let builder = if variant.caller_runtime { builder.on_caller_runtime() } else { builder };
+        let node = builder.start().await?;
+        Ok(Self::Setstone { client: node.client(), node, reads })
+    }
+
+    /// Ends the background work of a store without peers, before its directory is removed.
+    pub async fn close(&self) {
+        if let Self::Setstone { node, .. } = self {
+            node.shutdown().await;
         }
     }
 
@@ -49,10 +75,11 @@ impl Store {
                 client.is_healthy_db().await?;
                 client.metrics_db().await?.membership_config.voter_ids().count()
             }
-            Self::Setstone { client, node } => {
+            Self::Setstone { client, node, .. } => {
                 node.ready(tokio::time::Instant::now() + crate::POLL_INTERVAL).await?;
                 client.members().await?.value.iter().filter(|member| !member.is_learner).count()
             }
+            Self::Redb(_) => return Err(NO_MEMBERS.into()),
         };
         if voters == usize::from(MEMBERS) { Ok(()) } else { Err(format!("{voters} members vote").into()) }
     }
@@ -64,6 +91,7 @@ impl Store {
                 let status = client.status().await?;
                 status.value.leader == Some(status.header.member)
             }
+            Self::Redb(_) => return Err(NO_MEMBERS.into()),
         })
     }
 
@@ -82,6 +110,13 @@ impl Store {
             Self::Setstone { client, .. } => {
                 setstone::client::Kv::put(client, key, value).await?;
             }
+            Self::Redb(database) => {
+                // Only its reads are measured.
+                let mut transaction = database.begin_write()?;
+                transaction.set_durability(Durability::None)?;
+                transaction.open_table(TABLE)?.insert(key, value)?;
+                transaction.commit()?;
+            }
         }
         Ok(())
     }
@@ -93,16 +128,20 @@ impl Store {
                 let found: Option<Value> = client.query_map_optional(GET, vec![Param::from(key)]).await?;
                 found.map(|value| value.0.len())
             }
-            Self::Setstone { client, .. } => {
+            Self::Setstone { client, reads, .. } => {
                 let range = Range { key: key.to_owned().into(), ..Range::default() };
-                let found = client.get(range, Consistency::Serializable).await?;
+                let found = client.get(range, *reads).await?;
                 found.value.kvs.first().map(|pair| pair.value.len())
+            }
+            Self::Redb(database) => {
+                let table = database.begin_read()?.open_table(TABLE)?;
+                table.get(key)?.map(|value| value.value().len())
             }
         })
     }
 
     pub async fn view(&self, prefix: &str) -> Result<View<String>> {
-        let Self::Setstone { client, .. } = self else { return Err("hiqlite has no view".into()) };
+        let Self::Setstone { client, .. } = self else { return Err("only Setstone has views".into()) };
         let view = setstone::client::Kv::typed::<String>(client).view(prefix);
         view.ready().await?;
         Ok(view)

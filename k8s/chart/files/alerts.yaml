@@ -17,7 +17,7 @@ groups:
           description: "`kubectl describe pods` says why. The alert ends a day after the last answer; silence it if the cluster was paused or removed."
       - alert: SetstoneNoLeader
         # The second part finds a cluster without a leader beside a sound one in the same job. A recovered cluster also
-        # counts for the id that it has replaced. A member before 0.7.0 exports no id, so its leader counts for all.
+        # counts for the id that it has replaced.
         expr: |
           max by (namespace, job) (
             etcd_server_has_leader and on (namespace, job, instance) setstone_build_info
@@ -26,11 +26,6 @@ groups:
             setstone_cluster_id == 1
               unless on (namespace, job, cluster_id) (
                 setstone_cluster_id and on (namespace, job, instance) etcd_server_has_leader == 1
-              )
-              unless on (namespace, job) (
-                etcd_server_has_leader == 1
-                  and on (namespace, job, instance) setstone_build_info
-                  unless on (namespace, job, instance) setstone_cluster_id
               )
           )
         for: 1m
@@ -70,7 +65,7 @@ groups:
         expr: |
           max by (namespace, job, instance, code) (setstone_problems{
             code!~"no_leader|needs_operator|state_damaged|no_space|corrupt",
-            code!~"backup_unusable|standby_halted|two_primaries|no_primary|not_serving|member_down",
+            code!~"backup_unusable|standby_halted|two_primaries|no_primary|not_serving|cut_off|member_down",
             code!~"members_missing|disk_sick|quorum_in_one_location|stateful_set_unreadable|backups_fail",
             code!~"uploads_fail|demoted|standby_lags|certificate_expires|audit_lines_lost",
             severity!="info"
@@ -258,7 +253,7 @@ groups:
           severity: critical
         annotations:
           summary: The cluster {{ $labels.job }} does not follow its source, because it may have the only copy of some writes.
-          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster. Before 0.6.0, these are `setstone migrate --overwrite` and `setstone migrate --promote --force`.
+          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
       - alert: SetstoneTwoPrimaries
         expr: max by (namespace, job) (setstone_problems{code="two_primaries"}) > 0
         # A single report of a copier counts for a minute.
@@ -267,7 +262,7 @@ groups:
           severity: critical
         annotations:
           summary: After a promotion, both {{ $labels.job }} and the source of its copier accept writes.
-          description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use. Before 0.6.0, that is `setstone migrate --demote`.
+          description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use.
       - alert: SetstoneNoPrimary
         expr: max by (namespace, job) (setstone_problems{code="no_primary"}) > 0
         # A promotion undoes itself after a minute, unless it is killed.

@@ -27,6 +27,9 @@ SETSTONE_AUTO_COMPACTION_RETENTION: {{ include "setstone.scalar" . | quote }}
 SETSTONE_QUOTA_BACKEND_BYTES: {{ include "setstone.bytes" . | quote }}
 {{- end }}
 SETSTONE_COMPACT_NEAR_QUOTA: {{ ne (toJson .Values.compactNearQuota) "false" | quote }}
+{{- if not .Values.persistence.enabled }}
+SETSTONE_RESERVE_FILE: "false"
+{{- end }}
 {{- with .Values.preferredLeaderZones }}
 SETSTONE_PREFERRED_LEADER_ZONES: {{ join "," . | quote }}
 {{- end }}

@@ -19,14 +19,12 @@
 
 {{- /* Whether somebody has decided about a feature. One that is switched off ignores its values, which another file may set. */}}
 {{- $set := dict }}
-{{- /* With `--reuse-values` from version 0.2, "off" is the default, and so no decision. */}}
-{{- $isOld := not (hasKey $v "namespaceOverride") }}
 {{- range $name, $switch := dict "users" $rbac.create "client" $client.secureTransport "peer" $peer.secureTransport
   "certManager" $v.certManager.enabled "retention" $v.autoCompactionRetention "backup" $backup.to "check" $check.schedule
   "standby" ($v.standby | default dict).source "seed" $v.seed "node" $node.type "service" $v.service.type "serviceMonitor" $metrics.serviceMonitor.enabled
   "podMonitor" ($metrics.podMonitor | default dict).enabled "prometheusRule" $metrics.prometheusRule.enabled
   "dashboards" $metrics.dashboards.enabled "startupProbe" ($v.startupProbe | default dict).enabled }}
-{{- $_ := set $set $name (ternary (not (has (toJson $switch) (list "null" "false" `""` `"ClusterIP"`))) (not (kindIs "invalid" $switch)) $isOld) }}
+{{- $_ := set $set $name (not (kindIs "invalid" $switch)) }}
 {{- end }}
 {{- $isTlsOff := and (or $set.client $set.peer) (not $client.secureTransport) (not $peer.secureTransport) }}
 {{- $isIssuingOff := or $isTlsOff (and $set.certManager (not $v.certManager.enabled)) }}

@@ -61,8 +61,7 @@ spec:
         - name: standby
           image: {{ include "setstone.image" . | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
-          # The same as `standby follow`, which images before 0.6.0 lack.
-          args: [migrate, --standby]
+          args: [standby, follow]
           envFrom:
             {{- include "setstone.envFrom" . | trim | nindent 12 }}
           # Variables, so that `kubectl exec … -- setstone standby promote` finds both clusters.

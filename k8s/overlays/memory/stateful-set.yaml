@@ -18,6 +18,10 @@ spec:
             sizeLimit: 1Gi
       containers:
         - name: setstone
+          env:
+            # The file would take memory, and no other program shares the volume.
+            - name: SETSTONE_RESERVE_FILE
+              value: "false"
           resources:
             requests:
               memory: 512Mi

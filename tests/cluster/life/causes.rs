@@ -9,10 +9,11 @@ use super::schedule::{RestartBy, Round};
 pub const LINGERS: Duration = Duration::from_mins(1);
 
 /// Codes of a member that is away or slow. `growth` replaces a pod after each round, and the machine may be busy.
-const ABSENCE: [&str; 7] = [
+const ABSENCE: [&str; 8] = [
     "no_answer",
     "member_down",
     "not_serving",
+    "cut_off",
     "no_leader",
     "incomplete",
     "quorum_in_one_location",

@@ -7,7 +7,7 @@ use harness::disasters::blocks;
 use harness::firewall::Firewall;
 use harness::{Dice, metrics};
 use setstone::client::{Kv as _, Refusal};
-use setstone::identity::Ordinal;
+use setstone_base::identity::Ordinal;
 use tokio::time::{Instant, timeout};
 
 use super::clients::FIXED;
@@ -66,7 +66,7 @@ async fn strike(life: &Life, site: &Site, event: Event, length: Duration, dice: 
             excuse(life, site, uploaded);
         }
         Event::Switchover => {
-            let promote = r#"setstone migrate --from "$SOURCE" --promote"#;
+            let promote = r#"setstone standby promote --from "$SOURCE""#;
             let new = 1 - *life.primary.borrow();
             insist("the promotion", async || life.sites[new].operate(promote).await).await;
             life.primary.send_replace(new);

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::net::{SocketAddr, TcpListener};
 use std::time::Duration;
 
-use setstone::playground::proxy::Proxy;
+use setstone_playground::proxy::Proxy;
 
 pub struct Link {
     pub address: SocketAddr,

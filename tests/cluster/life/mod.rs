@@ -37,8 +37,8 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use harness::{Dice, releases};
-use setstone::identity::Level;
+use harness::Dice;
+use setstone_base::identity::Level;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
@@ -211,9 +211,7 @@ async fn a_long_life_keeps_the_promises_of_the_manual() {
     let root = lives.join(format!("{seed}-{}", std::process::id()));
     say(format!("life {seed}; after a failure, its logs stay in {}", root.display()));
     let program = PathBuf::from(crate::support::measured_binary());
-    // The last release may have the newest level already. After the other one, the level always rises.
-    let release = if seed % 2 == 0 { releases::last() } else { releases::last_of_lower_level() };
-    let (release, mut dice) = (Programs::unpack(release), Dice(seed));
+    let (release, mut dice) = (Programs::unpack(), Dice(seed));
     let life = Life::install(&root, &release.released).await;
     let story = async {
         life.upgrade(&mut dice, &program.canonicalize().unwrap()).await;

@@ -9,10 +9,9 @@ use super::schedule::Event;
 use super::site::Site;
 use super::{Life, SECOND, pass, say};
 
-// Every release in a life has these forms of the commands.
-const DEMOTE: &str = r#"setstone migrate --from "$SOURCE" --demote"#;
-const FORCE: &str = r#"setstone migrate --from "$SOURCE" --promote --force"#;
-const OVERWRITE: &str = r#"setstone migrate --from "$SOURCE" --overwrite"#;
+const DEMOTE: &str = r#"setstone standby demote --from "$SOURCE""#;
+const FORCE: &str = r#"setstone standby promote --force --yes --from "$SOURCE""#;
+const RELOAD: &str = r#"setstone standby reload --yes --from "$SOURCE""#;
 
 /// Attends a site for ever. A step is taken once two looks in a row have named it.
 pub async fn attend(life: &Life, site: &Site) {
@@ -52,7 +51,7 @@ pub async fn attend(life: &Life, site: &Site) {
                 site.name
             );
             match (site.operate(&step).await, &*step) {
-                (Ok(()), OVERWRITE) => site.overwritten.set(SystemTime::now()),
+                (Ok(()), RELOAD) => site.overwritten.set(SystemTime::now()),
                 (Ok(()), FORCE) => {
                     life.primary.send_replace(usize::from(site.name != life.sites[0].name));
                 }
@@ -76,11 +75,8 @@ fn step(life: &Life, site: &Site, problem: &Problem) -> Option<String> {
     }
     let steps = [
         (true, "promote --force", FORCE),
-        (false, "is lost, `setstone migrate --promote --force`", FORCE),
-        (false, "--overwrite", OVERWRITE),
-        (false, "--demote", DEMOTE),
         (false, "is lost, `setstone standby promote --force`", FORCE),
-        (false, "standby reload", OVERWRITE),
+        (false, "standby reload", RELOAD),
         (false, "standby demote", DEMOTE),
     ];
     let found =

@@ -14,8 +14,8 @@ use harness::object_store::{Cloud, ObjectStore};
 use harness::status::MemberStatus;
 use harness::{Process, Volume, firewall};
 use setstone::client::{Credentials, Options, Remote};
-use setstone::identity::Ordinal;
-use setstone::playground::PodManagement;
+use setstone_base::identity::Ordinal;
+use setstone_playground::PodManagement;
 use tokio::time::{Instant, timeout};
 
 use super::link::Link;
@@ -83,7 +83,7 @@ pub struct Site {
     pub green_since: Cell<Option<Instant>>,
     /// Whether members are away that the operator expects back.
     pub awaits_members: Cell<bool>,
-    /// Time of its last `migrate --overwrite`. Older uploads stay in the bucket.
+    /// Time of its last `standby reload`. Older uploads stay in the bucket.
     pub overwritten: Cell<SystemTime>,
     pub follower: RefCell<Option<Process>>,
     /// The objects that were searched, or that are from before its encryption; `None` until it encrypts.
@@ -193,7 +193,7 @@ impl Site {
     }
 
     pub fn start_follower(&self) {
-        let script = r#"exec setstone migrate --from "$SOURCE" --standby >> follower.log 2>&1"#;
+        let script = r#"exec setstone standby follow --from "$SOURCE" >> follower.log 2>&1"#;
         self.follower.replace(Some(Process::start(&mut self.shell(script))));
     }
 

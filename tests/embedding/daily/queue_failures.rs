@@ -1,4 +1,4 @@
-//! Jobs that fail, wait for their time, are removed or are lost. `src/lab/stories/queues.rs` checks the exact times.
+//! Jobs that fail, wait for their time, are removed or are lost. `src/stories/queues.rs` checks the exact times.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use harness::waiting::until;
 use setstone::Error;
-use setstone::client::toolkit::queue_ext::{JobExt as _, QueueExt as _};
 use setstone::client::toolkit::{Job, Queue, Text as _};
 use setstone::client::{self, Keyspace, Kv as _};
 
@@ -33,21 +32,21 @@ async fn they_work_embedded_and_remote() {
     }
 }
 
-fn open(store: &Keyspace) -> Queue<u32> {
+pub fn open(store: &Keyspace) -> Queue<u32> {
     Queue::new(store.clone(), "q", LONG).with_backoff(LONG, LONG)
 }
 
-async fn running(queue: &Queue<u32>, job: u32) -> Job<u32> {
+pub async fn running(queue: &Queue<u32>, job: u32) -> Job<u32> {
     queue.push(&job).await.unwrap();
     queue.claim().await.unwrap()
 }
 
-async fn counts(queue: &Queue<u32>) -> [u64; 5] {
+pub async fn counts(queue: &Queue<u32>) -> [u64; 5] {
     let counts = queue.counts().await.unwrap();
     [counts.waiting, counts.delayed, counts.running, counts.failed, counts.unreadable]
 }
 
-async fn kill_workers(store: &Keyspace) {
+pub async fn kill_workers(store: &Keyspace) {
     for worker in store.get_prefix(".setstone/queues/q/workers/").await.unwrap() {
         drop(client::Client::revoke(store, worker.lease).await);
     }

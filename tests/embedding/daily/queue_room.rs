@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use setstone::client::toolkit::Queue;
-use setstone::client::toolkit::queue_ext::{JobExt as _, QueueExt as _};
 use setstone::client::{self, Access, Credentials, Keyspace, Kv as _, Options, Permission, Refusal, Remote};
 use setstone::{ErrorKind, Node};
 
@@ -143,19 +142,71 @@ async fn a_backlog_leaves_room_on_etcd() {
 }
 
 #[cfg(feature = "cli")]
+async fn set_limit(node: &Node, limit: &str) {
+    let endpoints = format!("--endpoints={}", node.addresses().client);
+    let mut set = harness::command::command(
+        env!("CARGO_BIN_EXE_setstone"),
+        &["limit", "set", "app/", limit, &endpoints],
+    );
+    harness::waiting::until("the limit", async || {
+        harness::command::run(&mut set).status.success().then_some(())
+    })
+    .await;
+}
+
+/// Sets every job aside with a long reason. Checks that the first ones have kept it, and the last ones not.
+#[cfg(feature = "cli")]
+async fn set_all_aside(store: &Keyspace, jobs: u64) {
+    for _ in 0..jobs {
+        // A new handle needs room for a new worker.
+        let job = Queue::<String>::new(store.clone(), "q", LONG).claim().await.unwrap();
+        job.set_aside_with("x".repeat(1_024), |_| async { Ok(()) }).await.unwrap();
+    }
+    let failed = Queue::<String>::new(store.clone(), "q", LONG).failed(None, usize::MAX).await.unwrap();
+    assert!(failed.len() as u64 == jobs && failed.iter().all(|job| job.failed_at.is_some()));
+    assert!(failed[0].reason.is_some() && failed.last().unwrap().reason.is_none());
+}
+
+#[cfg(feature = "cli")]
+#[tokio::test]
+async fn a_full_prefix_drops_the_reason_but_not_the_failure() {
+    let node = crate::alone().await;
+    set_limit(&node, "--bytes=8000").await;
+    let store = node.client().keyspace("app/");
+    let jobs = fill(&store, 1, ErrorKind::LimitExceeded).await;
+    set_limit(&node, "--bytes=11000").await;
+    soon("the failures", set_all_aside(&store, jobs - 1)).await;
+
+    let queue = Queue::<String>::new(store.clone(), "q", LONG);
+    let job = queue.claim().await.unwrap();
+    let ended = job.set_aside_with("gone", |tx| async move { tx.put_json("large", &"x".repeat(9_000)) });
+    assert_eq!(ended.await.unwrap_err().kind(), ErrorKind::LimitExceeded);
+    assert_eq!(queue.counts().await.unwrap().failed, jobs);
+}
+
+#[tokio::test]
+async fn a_store_that_is_nearly_full_drops_the_reason_but_not_the_failure() {
+    let root = tempfile::tempdir().unwrap();
+    let node = small(&root, "false").await;
+    let (store, queue) = (node.client().keyspace(""), Queue::new(node.client(), "q", LONG));
+    for _ in 0..900 {
+        queue.push(&0).await.unwrap();
+    }
+    // The jobs need a quarter of their margin of about a mebibyte.
+    while client::Client::status(&store).await.unwrap().value.db_size < (8 << 20) - (200 << 10) {
+        store.put("other", vec![0; 8 << 10]).await.unwrap();
+    }
+    let queue = Queue::<u32>::new(store, "q", LONG);
+    queue.claim().await.unwrap().set_aside_with("x".repeat(1_024), |_| async { Ok(()) }).await.unwrap();
+    assert_eq!(queue.failed(None, 1).await.unwrap()[0].reason, None);
+}
+
+#[cfg(feature = "cli")]
 #[tokio::test]
 async fn a_backlog_at_a_prefix_limit_can_fail_and_be_drained() {
     for limit in ["--keys=100", "--keys=101", "--bytes=20000"] {
         let node = crate::alone().await;
-        let endpoints = format!("--endpoints={}", node.addresses().client);
-        let mut set = harness::command::command(
-            env!("CARGO_BIN_EXE_setstone"),
-            &["limit", "set", "app/", limit, &endpoints],
-        );
-        harness::waiting::until("the limit", async || {
-            harness::command::run(&mut set).status.success().then_some(())
-        })
-        .await;
+        set_limit(&node, limit).await;
         let store = as_user(node.addresses().client).await;
         for _ in 0..2 {
             let jobs = fill(&store, 1, ErrorKind::LimitExceeded).await;

@@ -1,10 +1,9 @@
-//! The work queue on every kind of store. `src/lab/stories/queues.rs` has it under faults.
+//! The work queue on every kind of store. `src/stories/queues.rs` has it under faults.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
-use setstone::client::toolkit::queue_ext::{JobExt as _, QueueExt as _};
 use setstone::client::toolkit::{Job, Queue, Text as _};
 use setstone::client::{self, Keyspace, Kv as _};
 use setstone::{Error, ErrorKind};

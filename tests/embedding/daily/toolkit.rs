@@ -6,12 +6,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use setstone::client::toolkit::tx_ext::TxExt as _;
-use setstone::client::toolkit::{KvExt as _, Ranges as _, Scan, Text as _, ViewExt as _};
+use setstone::client::toolkit::{Ranges as _, Scan, Text as _};
 use setstone::client::{self, KeptLease, KeyValue, Keyspace, Kv as _, Options, Remote};
 use setstone::{ErrorKind, Node};
 
-use super::{queue_failures, queues};
+use super::{queue_endings, queue_failures, queues, writes};
 use crate::{kinds_of_stores, soon};
 
 const LONG: Duration = Duration::from_mins(10);
@@ -41,10 +40,12 @@ async fn they_work_on_etcd() {
     member.start(&[&harness::etcd::initial_cluster([&member])]).await;
     let store = Remote::new(&member.client.to_string(), &Options::default()).unwrap().keyspace("");
     soon("the calls", all_work_on(&store)).await;
+    soon("the writes", Box::pin(writes::all_work_on(&store))).await;
     soon("the queues", queues::all_work_on(&store)).await;
     queues::a_claim_costs_the_same_with_many_jobs(&store).await;
     queues::a_claim_costs_the_same_beside_delayed_jobs(&store).await;
     soon("the failures", queue_failures::all_work_on(&store)).await;
+    soon("the endings", Box::pin(queue_endings::all_work_on(&store))).await;
 }
 
 async fn keys(scan: Scan<'_, KeyValue>) -> String {

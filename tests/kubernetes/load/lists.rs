@@ -11,7 +11,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use h2::client::SendRequest;
 use prost::Message as _;
 use setstone::client::{Client, Options, Put, Remote};
-use setstone::proto::etcdserverpb::RangeRequest;
+use setstone_client::proto::etcdserverpb::RangeRequest;
 use tokio::net::TcpStream;
 use tonic::{Code, Status};
 

@@ -43,11 +43,11 @@ pub struct Call {
 }
 
 static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| {
-    let pool = DescriptorPool::decode(setstone::proto::CLIENT_DESCRIPTORS).unwrap();
+    let pool = DescriptorPool::decode(setstone_base::proto::CLIENT_DESCRIPTORS).unwrap();
     let mut calls = Vec::new();
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let grpc = format!("/{}/{}", method.parent_service().full_name(), method.name());
-        for (path, _) in setstone::api::json_paths().filter(|(_, of)| *of == grpc) {
+        for (path, _) in setstone::internal::json_paths().filter(|(_, of)| *of == grpc) {
             for transport in [Transport::Json, Transport::Websocket] {
                 calls.push(Call { method: method.clone(), transport, path: path.clone() });
             }

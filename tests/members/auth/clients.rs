@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use setstone::client::{Client, Consistency, KeptLease, Put, Range, Watch, Watched};
 use setstone::config::Tokens;
-use setstone::limits;
 use setstone::testing::TestCluster;
+use setstone_base::limits;
 use tokio::time::timeout;
 
 use super::world::*;

@@ -1,8 +1,9 @@
 //! Users and rights survive a restart, the loss of the engine and a snapshot.
 
+use setstone::Config;
 use setstone::client::{Client, Put};
 use setstone::config::{Data, Tokens, Tuning};
-use setstone::{Config, limits};
+use setstone_base::limits;
 use tokio::time::Instant;
 
 use super::world::*;

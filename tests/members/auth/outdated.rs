@@ -2,9 +2,10 @@
 
 use futures::StreamExt as _;
 use harness::waiting::Looks;
+use setstone::Node;
 use setstone::client::{Client, Connection, Credentials, Kv, Options};
-use setstone::proto::content::Head;
-use setstone::{Node, limits};
+use setstone_base::limits;
+use setstone_base::proto::content::Head;
 
 use super::anonymous::{Call, Outcome, Round};
 use super::phases::open_cluster;

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use futures::future;
 use setstone::config::{Jwt, Tokens};
-use setstone::limits;
-use setstone::proto::etcdserverpb as pb;
 use setstone::testing::TestCluster;
+use setstone_base::limits;
+use setstone_base::proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
 use super::world::*;

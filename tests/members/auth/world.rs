@@ -6,8 +6,9 @@ use bytes::Bytes;
 use prost::Message;
 use setstone::client::{Access, Credentials, Options, Permission, Remote};
 use setstone::config::{AuthConfig, Tokens};
-use setstone::proto::etcdserverpb as pb;
-use setstone::{Config, Node, limits};
+use setstone::{Config, Node};
+use setstone_base::limits;
+use setstone_base::proto::etcdserverpb as pb;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

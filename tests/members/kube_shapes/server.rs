@@ -7,11 +7,11 @@ use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::request_op::Request;
 use pb::response_op::Response;
 use setstone::client::prefix_end;
-use setstone::proto::etcdserverpb::kv_client::KvClient;
-use setstone::proto::etcdserverpb::lease_client::LeaseClient;
-use setstone::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use setstone::proto::{etcdserverpb as pb, mvccpb};
 use setstone::testing::TestCluster;
+use setstone_base::proto::etcdserverpb::kv_client::KvClient;
+use setstone_base::proto::etcdserverpb::lease_client::LeaseClient;
+use setstone_base::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use setstone_base::proto::{etcdserverpb as pb, mvccpb};
 use tonic::Status;
 use tonic::transport::Channel;
 

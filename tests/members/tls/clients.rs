@@ -8,9 +8,10 @@ use bytes::Bytes;
 use harness::certificates::{Authority, Wanted};
 use harness::command::{command, etcd_directory, run_async, said};
 use harness::waiting::until;
+use setstone::Config;
 use setstone::client::{Access, ClientTls, Credentials, Kv, Options, Permission, Remote};
 use setstone::config::AuthConfig;
-use setstone::{Config, limits};
+use setstone_base::limits;
 
 use super::world::{World, alone, hasty, https, options, remote};
 use crate::support::{SETSTONE, started};
@@ -169,7 +170,7 @@ async fn certificates_are_replaced_under_load_and_no_call_fails() {
 async fn a_certificate_that_is_revoked_opens_no_further_connection() {
     let world = World::new();
     let crl = Some(world.shelf.put("crl.pem", &world.authority.revoke(&[])));
-    let node = alone(Some(setstone::transport::tls::Tls { crl, ..world.mutual() })).await;
+    let node = alone(Some(setstone::internal::transport::tls::Tls { crl, ..world.mutual() })).await;
     let at = node.addresses().client;
     let alice = world.user("alice");
     remote(at, Some(alice.clone())).put("k", "v").await.unwrap();

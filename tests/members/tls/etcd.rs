@@ -80,6 +80,41 @@ async fn with_cluster(check: impl AsyncFnOnce(&str, &Shelf)) {
     check(&endpoints.join(","), &shelf).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow"]
+async fn a_copy_finds_its_original_with_a_certificate_that_names_only_their_address() {
+    let (shelf, authority) = (Shelf::new(), Authority::new("etcd's authority"));
+    shelf.put("ca.crt", &authority.pem);
+    let member = |name: &str, host: &str| {
+        shelf.keep(name, &authority.sign(&Wanted { common_name: name, hosts: &[host], ..Wanted::default() }));
+        let mut member = Member::new(&[SETSTONE, "etcd"], &shelf.path(""), name);
+        member.scheme = "https";
+        // Connections come from 127.0.0.1, which no certificate names.
+        member.peer.set_ip(host.parse().unwrap());
+        member.program.extend([
+            format!("--peer-cert-file={}", shelf.text(&format!("{name}.crt"))),
+            format!("--peer-key-file={}", shelf.text(&format!("{name}.key"))),
+            format!("--peer-trusted-ca-file={}", shelf.text("ca.crt")),
+            "--peer-client-cert-auth".into(),
+            "--auto-tls".into(),
+        ]);
+        member
+    };
+    let mut members = [member("a", "127.0.0.2"), member("b", "127.0.0.3")];
+    let cluster = initial_cluster(&members);
+    members.iter_mut().for_each(|member| member.spawn(&[&cluster]));
+    for member in &mut members {
+        member.serves().await;
+    }
+    let ([original, _], mut copy) = (&mut members, member("copy", "127.0.0.2"));
+    original.kill();
+    harness::files::copy(&original.data, &copy.data);
+    // After a restart, the original knows its peers only from its disk.
+    original.start(&[&cluster]).await;
+    copy.spawn(&[&cluster, "--name=a", &format!("--initial-advertise-peer-urls={}", original.peer_url())]);
+    copy.says("with its node id 0#1").await;
+}
+
 /// Checks the cluster with a real etcdctl.
 async fn etcdctl(program: &Path, endpoints: &str, shelf: &Shelf) {
     let (ca, cert, key) = (shelf.text("alice-ca.crt"), shelf.text("alice.crt"), shelf.text("alice.key"));

@@ -6,10 +6,10 @@ use harness::certificates::{Authority, Wanted};
 use harness::waiting::until;
 use hyper_util::rt::TokioIo;
 use setstone::client::{self, ClientTls, Connector, Kv};
-use setstone::identity::NodeId;
-use setstone::proto::peer::membership_client::MembershipClient;
-use setstone::proto::peer::raft_client::RaftClient;
-use setstone::proto::peer::{DescribeRequest, Envelope, RetireRequest, VoteRequest};
+use setstone_base::identity::NodeId;
+use setstone_base::proto::peer::membership_client::MembershipClient;
+use setstone_base::proto::peer::raft_client::RaftClient;
+use setstone_base::proto::peer::{DescribeRequest, Envelope, RetireRequest, VoteRequest};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
@@ -159,7 +159,7 @@ async fn a_pod_with_another_pods_certificate_is_no_member_until_it_has_its_own()
     let at = pods.peer_port(2);
     let tls = ClientTls { identity: None, ..pods.shelf.client("looker", &pods.authority, None) };
     let error = Connector::new(tls).unwrap().connect(Box::new(connected(at).await), &pods.name(2)).await;
-    assert!(setstone::transport::tls::is_name_mismatch(&error.err().unwrap()));
+    assert!(setstone::internal::transport::tls::is_name_mismatch(&error.err().unwrap()));
     let client = pods.client(&[0, 1]);
     for number in 0..50 {
         client.put(format!("k{number}"), "v").await.unwrap();

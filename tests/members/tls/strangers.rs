@@ -8,7 +8,7 @@ use rustls::pki_types::ServerName;
 use rustls::pki_types::pem::PemObject;
 use setstone::Config;
 use setstone::client::{ClientTls, Connector, Kv};
-use setstone::transport::tls::{Protocol, Tls, Version};
+use setstone::internal::transport::tls::{Protocol, Tls, Version};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::world::{World, alone, connected, hasty, https, is_refused, once, refused, remote};
@@ -84,7 +84,7 @@ async fn a_client_that_trusts_somebody_else_sends_nothing() {
     let stream = connected(node.addresses().client).await;
     let connector = Connector::new(world.nobody()).unwrap();
     let error = connector.connect(Box::new(stream), "elsewhere.example").await.err().unwrap();
-    assert!(setstone::transport::tls::is_name_mismatch(&error), "{error}");
+    assert!(setstone::internal::transport::tls::is_name_mismatch(&error), "{error}");
     node.shutdown().await;
 }
 
@@ -149,7 +149,7 @@ async fn an_old_version_of_tls_is_refused() {
 #[tokio::test]
 async fn a_certificate_of_its_own_making_is_taken_by_whoever_takes_any() {
     let world = World::new();
-    let identity = setstone::transport::tls::Identity::SelfSigned {
+    let identity = setstone::internal::transport::tls::Identity::SelfSigned {
         validity: std::time::Duration::from_secs(24 * 60 * 60),
     };
     let node = alone(Some(Tls::with(identity))).await;
@@ -169,14 +169,16 @@ async fn files_that_are_no_certificates_are_refused_at_the_start() {
     let nonsense = world.shelf.put("nonsense.pem", "nonsense");
     let other = world.shelf.keep("other", &world.server());
     let absent = world.shelf.path("absent.pem");
-    let mismatched =
-        setstone::transport::tls::KeyPair { key: other.key, certificate: world.shelf.path("server.crt") };
+    let mismatched = setstone::internal::transport::tls::KeyPair {
+        key: other.key,
+        certificate: world.shelf.path("server.crt"),
+    };
     let wrong = [
         (Tls { trusted_ca: Some(nonsense.clone()), ..good.clone() }, "nonsense.pem: there is no certificate"),
         (Tls { trusted_ca: Some(absent), ..good.clone() }, "absent.pem: "),
         (Tls { crl: Some(nonsense), ..good.clone() }, "nonsense.pem: there is no revocation list"),
         (
-            Tls { identity: setstone::transport::tls::Identity::Files(mismatched), ..good.clone() },
+            Tls { identity: setstone::internal::transport::tls::Identity::Files(mismatched), ..good.clone() },
             "other.key: ",
         ),
         (Tls { trusted_ca: None, ..good }, "which CAs are trusted"),

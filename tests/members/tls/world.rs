@@ -7,7 +7,7 @@ use harness::certificates::{Authority, Wanted};
 use harness::waiting::until;
 use harness::web::{Connection, request};
 use setstone::client::{ClientTls, Connector, Options, Remote};
-use setstone::transport::tls::{Identity, Tls};
+use setstone::internal::transport::tls::{Identity, Tls};
 use setstone::{Config, Node};
 use tokio::net::TcpStream;
 

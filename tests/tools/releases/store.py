@@ -1,36 +1,13 @@
-"""Fills a store through the JSON gateway, or prints a summary of its content.
+"""The content of each release's `volume`, `backup` and `folder`."""
 
-Usage: store.py fill URL
-       store.py read URL [PASSWORD_OF_ROOT]
-
-With WITHOUT_HISTORY set, `read` asks for no old revision, and prints an empty `old_value`.
-"""
-
-import base64
 import hashlib
 import json
-import os
-import sys
-import urllib.request
 
-URL = sys.argv[2]
-HEADERS = {}
+from members import EVERYTHING, decode, encode, pair
 
 
-def encode(data):
-    return base64.b64encode(data if isinstance(data, bytes) else data.encode()).decode()
-
-
-def post(path, body):
-    request = urllib.request.Request(f"{URL}/v3/{path}", json.dumps(body).encode(), HEADERS)
-    return json.load(urllib.request.urlopen(request, timeout=20))
-
-
-def pair(key, value):
-    return {"key": encode(key), "value": encode(value)}
-
-
-def fill():
+def fill(member):
+    post = member.call
     post("lease/grant", {"TTL": "315360000", "ID": "77"})
     for i in range(600):
         post("kv/put", pair(f"/a/{i % 150:03}", f"value {i} " + "x" * 200))
@@ -55,30 +32,26 @@ def fill():
         post("auth/user/grant", {"user": name, "role": role})
 
 
-def read():
-    everything = post("kv/range", {"key": encode(b"\0"), "range_end": encode(b"\0")})
+def summary(member, has_history=True):
+    """Returns what `expected.json` has. Without history, `old_value` is empty."""
+    post = member.call
+    everything = post("kv/range", EVERYTHING)
     digest = hashlib.sha256()
     for kv in everything["kvs"]:
         fields = ("key", "value", "create_revision", "mod_revision", "version", "lease")
         digest.update(json.dumps([kv.get(field) for field in fields]).encode())
     old = ""
-    if not os.environ.get("WITHOUT_HISTORY"):
+    if has_history:
         old = post("kv/range", {"key": encode("/a/001"), "revision": "410"})["kvs"][0]["value"]
     lease = post("lease/timetolive", {"ID": "77", "keys": True})
     users = post("auth/user/list", {})["users"]
-    summary = {
+    return {
         "revision": everything["header"]["revision"],
         "count": everything["count"],
         "pairs_sha256": digest.hexdigest(),
-        "old_value": base64.b64decode(old).decode()[:12],
+        "old_value": decode(old)[:12],
         "lease_keys": len(lease["keys"]),
         "granted_ttl": lease["grantedTTL"],
         "users": {user: sorted(post("auth/user/get", {"name": user})["roles"]) for user in users},
         "reader": post("auth/role/get", {"role": "reader"})["perm"],
     }
-    print(json.dumps(summary, sort_keys=True))
-
-
-if len(sys.argv) > 3:
-    HEADERS["Authorization"] = post("auth/authenticate", {"name": "root", "password": sys.argv[3]})["token"]
-{"fill": fill, "read": read}[sys.argv[1]]()

@@ -1,0 +1,156 @@
+//! Which uploads a cluster removes from its folder. Pure.
+
+use std::time::Duration;
+
+use super::audit::{Expected, Verdict, audit};
+use super::catalog::{Catalog, Undecided};
+use super::history::{FullBackup, History};
+use super::lineage::Lineage;
+use super::names::Part;
+use super::notes::{Branch, Note};
+use crate::limits;
+use crate::place::name::Name;
+
+/// Which backups stay: those that either rule keeps.
+#[derive(Clone, Copy, Debug)]
+pub struct Retention {
+    /// Number of the newest ones. Backups that are closer together than `every` count as one.
+    pub count: usize,
+    /// Time in which every moment must stay reachable.
+    pub age: Option<Duration>,
+    pub every: Duration,
+}
+
+impl Retention {
+    /// Returns how many of the newest backups stay. `seconds` has their times, the newest backup first.
+    pub(super) fn kept(&self, seconds: &[u64]) -> usize {
+        let (mut counted, mut last) = (0, None::<u64>);
+        let by_count = seconds.iter().position(|time| {
+            // Members make their backups a little early or late.
+            if last.is_none_or(|last| last.abs_diff(*time) >= self.every.as_secs() / 10 * 9) {
+                (counted, last) = (counted + 1, Some(*time));
+            }
+            counted >= self.count
+        });
+        // A backup is no younger than the next one, and the largest step may be one of the clock.
+        let (mut later, mut sum, mut largest) = (seconds.first().copied().unwrap_or(0), 0, 0);
+        let by_age = seconds.iter().position(|time| {
+            let step = later.saturating_sub(*time);
+            (later, sum, largest) = (later - step, sum + step, largest.max(step));
+            self.age.is_none_or(|age| sum - largest >= age.as_secs())
+        });
+        by_count.zip(by_age).map_or(seconds.len(), |(count, age)| count.max(age) + 1)
+    }
+}
+
+/// Returns the backups to remove, once `made` is verified; `None` if nothing may be removed, because a restore would
+/// not give this history. Only those before `made` go, so there is a good one even if two members remove backups at once.
+pub fn old_backups(
+    catalog: &Catalog,
+    own: Branch,
+    made: &Name,
+    retention: Retention,
+) -> Result<Option<Vec<Name>>, Undecided> {
+    if !matches!(
+        audit(catalog, own, Expected { revision: made.revision, piece: None })?,
+        Verdict::Sound { .. }
+    ) {
+        return Ok(None);
+    }
+    let history = History::whole(&Lineage::new(catalog), own)?;
+    let mut names: Vec<Name> =
+        history.backups.iter().rev().map(|backup| backup.name).skip_while(|name| name != made).collect();
+    let kept = retention.kept(&names.iter().map(|name| name.seconds).collect::<Vec<_>>());
+    Ok(Some(names.drain(kept..).rev().collect()))
+}
+
+/// Returns the parts of this history that none of its backups needs, oldest first.
+pub fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided> {
+    let history = History::whole(&Lineage::new(catalog), own)?;
+    // A chain that is newer than the backups is about to get its own.
+    let Some(newest) = history.backups.last().and_then(|backup| backup.chain) else { return Ok(Vec::new()) };
+    let mut old = Vec::new();
+    for (index, parts) in history.chains.iter().enumerate().take(newest + 1) {
+        let Some(last) = parts.last().map(|used| used.part) else { continue };
+        let needed = first_needed_in_chain(&history, index)?;
+        let is_unneeded = |part: &Part| match needed {
+            Some(first) => *part < first,
+            // In the newest chain, a leader may be writing the first piece of a later part.
+            None => index < newest || *part <= last,
+        };
+        let unneeded = catalog.parts.iter().filter(|part| part.chain == last.chain && is_unneeded(part));
+        // What a timeline has after a fork belongs to another history.
+        old.extend(unneeded.filter(|part| {
+            history.timelines.get(&part.branch().timeline).is_some_and(|last| end_of(catalog, part) <= *last)
+        }));
+    }
+    Ok(old)
+}
+
+/// Returns the first part of a chain that any backup needs.
+fn first_needed_in_chain(history: &History<'_>, chain: usize) -> Result<Option<Part>, Undecided> {
+    let mut first = None::<Part>;
+    for backup in history.backups.iter().filter(|backup| backup.chain == Some(chain)) {
+        // This saves the lists of later parts: the backups are in the order of their revisions.
+        if first.zip(history.parts_after(backup).first()).is_some_and(|(first, used)| first <= used.part) {
+            break;
+        }
+        first = first.into_iter().chain(first_needed(history, backup)?).min();
+    }
+    Ok(first)
+}
+
+/// Returns the first part that a restore from this backup reads, or may read after further uploads.
+fn first_needed(history: &History<'_>, backup: &FullBackup) -> Result<Option<Part>, Undecided> {
+    let path = history.path(backup, backup.name.revision)?;
+    if let Some(piece) = path.needed().first() {
+        return Ok(Some(piece.part));
+    }
+    let parts = history.parts_after(backup);
+    let ended_before_backup = |part: Part| {
+        let was_succeeded = part.term < backup.label.timeline;
+        was_succeeded && part.revision < backup.name.revision && path.after_gap.is_none()
+    };
+    Ok(match parts {
+        [last] if ended_before_backup(last.part) => None,
+        _ => parts.first().map(|used| used.part),
+    })
+}
+
+/// Returns the last revision in a part.
+fn end_of(catalog: &Catalog, part: &Part) -> i64 {
+    let next = catalog
+        .parts
+        .get(catalog.parts.partition_point(|other| other <= part))
+        .filter(|next| next.continues(part));
+    let listed = || Some(catalog.listed.get(part)?.last()?.to);
+    next.map(|next| next.revision).or_else(listed).unwrap_or(part.revision)
+}
+
+/// Returns the notes of this history that no upload needs any more.
+pub fn old_notes(catalog: &Catalog, own: Branch) -> Result<Vec<Note>, Undecided> {
+    let history = History::whole(&Lineage::new(catalog), own)?;
+    let Some(newest) = history.backups.last().map(|backup| backup.label) else { return Ok(Vec::new()) };
+    // A later label belongs to a backup that is being written.
+    let labels = catalog.labels.iter().filter(|(name, label)| {
+        name.cluster == own.cluster
+            && history.timelines.contains_key(&label.timeline)
+            && (label.timeline, label.index) < (newest.timeline, newest.index)
+            && !catalog.backups.contains(name)
+    });
+    let used = catalog.uploads().map(|(point, _)| point.branch);
+    let used = used
+        .filter(|branch| branch.cluster == own.cluster && history.timelines.contains_key(&branch.timeline))
+        .min();
+    let timelines =
+        history.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
+    let timelines =
+        timelines.filter(|branch| Some(*branch) < used).filter_map(|branch| catalog.timelines.get(&branch));
+    let role = catalog.role_of(own.cluster);
+    let roles = catalog.roles.iter().filter(|note| note.branch.cluster == own.cluster && Some(**note) < role);
+    Ok(labels
+        .map(|(name, label)| Note::Label(*name, *label))
+        .chain(roles.copied().map(Note::Role))
+        .chain(timelines.copied().map(Note::Timeline))
+        .collect())
+}

@@ -1,0 +1,554 @@
+//! Random lives of a folder: leaders, copies, heirs, outages, lost objects, retention and wrong clocks.
+//! `FOLDER_SEEDS=0..100000` runs more of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use tokio::time::Instant;
+
+use super::super::backlog::{Backlog, Sight};
+use super::super::choice::Choice;
+use super::super::notes::{Branch, Label, Note};
+use super::super::retention::{Retention, old_backups, old_notes, old_parts};
+use super::super::{Expected, History, Tip, Verdict, audit};
+use super::*;
+use crate::mvcc::timeline::Timeline;
+use crate::proto::changes::Moment;
+
+const START: u64 = 1_769_839_200_000;
+const JUMP: i64 = limits::RECOVERY_REVISIONS as i64;
+
+/// A state of the keys. Each write makes a new one.
+type Keys = usize;
+
+/// A running cluster, or a copy of one.
+struct Site {
+    cluster: ClusterId,
+    history: BTreeMap<i64, Keys>,
+    compacted: i64,
+    timeline: Option<Timeline>,
+    /// The cluster that it has started from, and its first revision.
+    parent: Option<(ClusterId, i64)>,
+    ahead: i64,
+    backlog: Backlog,
+    has_begun: bool,
+    tip: Option<Tip>,
+    expected: Expected,
+}
+
+impl Site {
+    fn new(cluster: ClusterId, history: BTreeMap<i64, Keys>, timeline: Option<Timeline>) -> Self {
+        let (backlog, expected) = (Backlog::default(), Expected::default());
+        Self {
+            cluster,
+            history,
+            compacted: 0,
+            timeline,
+            parent: None,
+            ahead: 0,
+            backlog,
+            has_begun: false,
+            tip: None,
+            expected,
+        }
+    }
+
+    fn head(&self) -> (i64, Keys) {
+        self.history.last_key_value().map(|(revision, keys)| (*revision, *keys)).unwrap()
+    }
+
+    fn branch(&self) -> Branch {
+        Branch { cluster: self.cluster, timeline: self.timeline.map_or(0, |timeline| timeline.id) }
+    }
+}
+
+/// The objects in the folder.
+#[derive(Default)]
+struct Bucket {
+    backups: BTreeMap<Name, Keys>,
+    /// The keys at each revision of a piece, and before it.
+    pieces: BTreeMap<PieceName, (Vec<Keys>, Vec<Moment>)>,
+    notes: BTreeSet<String>,
+    descents: Vec<Descent>,
+}
+
+impl Bucket {
+    fn catalog(&self) -> Catalog {
+        let mut parts: Vec<Part> = self.pieces.keys().map(|piece| piece.part).collect();
+        parts.dedup();
+        let (backups, descents) = (self.backups.keys().copied().collect(), self.descents.clone());
+        let mut catalog = Catalog { backups, descents, parts, ..Catalog::default() };
+        self.notes.iter().for_each(|name| catalog.add(Note::parse(name.split_once('/').unwrap().1).unwrap()));
+        catalog.listed = catalog.ends().map(|part| (part, self.list(part))).collect();
+        catalog
+    }
+
+    fn list(&self, part: Part) -> Vec<PieceName> {
+        let first = PieceName { part, number: 0, millis: 0, from: 0, to: 0 };
+        self.pieces.range(first..).map(|(piece, _)| *piece).take_while(|piece| piece.part == part).collect()
+    }
+
+    fn decide<T>(&self, decision: impl Fn(&Catalog) -> Result<T, Undecided>) -> Result<T, String> {
+        decide(&mut self.catalog(), |part| self.list(part), decision)
+    }
+
+    /// Returns the keys that a restore gives, and their revision.
+    fn restore(&self, at: Option<At>, now: u64) -> Result<(Keys, Choice), String> {
+        let mut choice =
+            self.decide(|catalog| choose(&Lineage::new(catalog), Wanted { at, only: None }, now))?;
+        if let Some((next, At::Time(millis))) = choice.next.zip(at)
+            && let Some(moment) = self.pieces[&next].1.iter().rfind(|moment| moment.millis <= millis)
+        {
+            choice.path.pieces.push(next);
+            choice.revision = moment.revision;
+        }
+        let (mut keys, mut revision) = (self.backups[&choice.path.backup], choice.path.backup.revision);
+        for piece in &choice.path.pieces {
+            let at = |revision: i64| self.pieces[piece].0[(revision - piece.from) as usize];
+            assert_eq!(at(revision), keys, "{piece} continues another history");
+            revision = piece.to.min(choice.revision);
+            keys = at(revision);
+        }
+        assert_eq!(revision, choice.revision);
+        Ok((keys, choice))
+    }
+}
+
+struct World {
+    random: StdRng,
+    began: Instant,
+    /// Milliseconds since the start.
+    passed: u64,
+    bucket: Bucket,
+    is_down: bool,
+    sites: Vec<Site>,
+    /// For each state of the keys, the one before it.
+    before: Vec<Option<Keys>>,
+    /// The times on a leader's clock at which it had these keys.
+    seen: BTreeMap<Keys, Vec<(u64, u64)>>,
+    /// What the run has done, for the message of a failure.
+    story: Vec<String>,
+}
+
+impl World {
+    fn clock(&self, site: &Site) -> u64 {
+        (START + self.passed).saturating_add_signed(site.ahead)
+    }
+
+    fn sight(&self, site: &Site) -> Sight {
+        let at = self.began + Duration::from_millis(self.passed);
+        Sight { at, millis: self.clock(site), content: 0, follows: 0, revision: site.head().0 }
+    }
+
+    fn descends(&self, keys: Keys, from: Keys) -> bool {
+        std::iter::successors(Some(keys), |keys| self.before[*keys]).any(|keys| keys == from)
+    }
+
+    /// Runs a step of a site.
+    fn with(&mut self, index: usize, step: impl FnOnce(&mut Self, &mut Site)) {
+        let mut site = self.sites.remove(index);
+        step(self, &mut site);
+        self.sites.insert(index, site);
+    }
+
+    /// Lets seconds pass, in which one site may write.
+    fn pass(&mut self, seconds: u64, writer: Option<usize>) {
+        for _ in 0..seconds {
+            self.passed += 1_000;
+            for index in 0..self.sites.len() {
+                self.with(index, |world, site| {
+                    for _ in 0..if writer == Some(index) && site.has_begun {
+                        world.random.random_range(1..4)
+                    } else {
+                        0
+                    } {
+                        let (revision, keys) = site.head();
+                        site.history.insert(revision + 1, world.before.len());
+                        let clock = world.clock(site);
+                        world.seen.insert(world.before.len(), vec![(clock, clock)]);
+                        world.before.push(Some(keys));
+                    }
+                    site.backlog.add(world.sight(site), Rest::default());
+                    let clock = world.clock(site);
+                    world.seen.entry(site.head().1).or_default().push((clock, clock));
+                    world.work(site);
+                });
+            }
+        }
+    }
+
+    fn work(&mut self, site: &mut Site) {
+        if self.is_down {
+            return;
+        }
+        if !site.has_begun {
+            self.take_over(site);
+        }
+        while site.tip.is_none() || site.backlog.batch().is_some() {
+            if !self.upload(site) {
+                self.begin_chain(site);
+            }
+        }
+    }
+
+    fn begin_chain(&mut self, site: &mut Site) {
+        let (before, sight) = (site.tip.map(|tip| tip.chain), self.sight(site));
+        site.backlog.clear();
+        site.backlog.add(sight, Rest::default());
+        site.tip = Some(Tip::first(site.cluster, &sight, before, site.branch().timeline));
+        self.upload(site);
+        self.back_up(site);
+    }
+
+    fn introduce(&mut self, site: &Site) {
+        let catalog = self.bucket.catalog();
+        if let Some((parent, start)) = site
+            .parent
+            .filter(|(parent, _)| catalog.knows(*parent) && !catalog.descends(site.cluster, *parent))
+        {
+            let notes = Lineage::new(&catalog).inheritance(site.cluster, start, parent);
+            self.bucket.notes.extend(notes.iter().map(Note::to_string));
+            self.bucket.descents.push(Descent { cluster: site.cluster, millis: self.clock(site), parent });
+        }
+        self.bucket.notes.extend(site.timeline.map(|timeline| Note::Timeline(timeline).to_string()));
+    }
+
+    fn take_over(&mut self, site: &mut Site) {
+        self.introduce(site);
+        let (parent, revision) = (site.branch(), site.head().0);
+        let last = self
+            .bucket
+            .decide(|catalog| Ok(History::new(&Lineage::new(catalog), parent.at(revision))?.last_piece()))
+            .unwrap();
+        // As in `Tenure::find_chain`, the mark of the last piece reveals that it is of another history.
+        let is_foreign = |last: &PieceName| {
+            last.to > site.compacted && self.bucket.pieces[last].0.last() != site.history.get(&last.to)
+        };
+        let (last, fork) = match last {
+            Some(last) if is_foreign(&last) => (None, last.to - 1),
+            last => (last, revision),
+        };
+        let id = Timeline::id_after(parent.timeline, self.random.random());
+        let timeline = Timeline {
+            cluster: site.cluster,
+            id,
+            parent: parent.timeline,
+            start: fork,
+            fork,
+            ..Timeline::default()
+        };
+        (site.timeline, site.has_begun, site.expected) = (Some(timeline), true, Expected::default());
+        self.introduce(site);
+        site.tip = last.map(|last| Tip::after(&last, &Piece::default(), id));
+        if let Some(last) = last {
+            let sight = self.sight(site);
+            site.backlog.resume(last.to, Duration::ZERO, sight.at);
+            site.backlog
+                .add(sight, Rest { is_whole: true, users: Some(Users::default()), ..Rest::default() });
+        }
+    }
+
+    /// Uploads a batch, in pieces of a few revisions. Returns false if a new chain must begin.
+    fn upload(&mut self, site: &mut Site) -> bool {
+        let Some((tip, batch)) = site.tip.as_mut().zip(site.backlog.batch()) else { return false };
+        if tip.revision < site.compacted {
+            return false;
+        }
+        let mut pieces = Vec::from_iter(tip.open(&batch));
+        loop {
+            let to = batch.sight.revision.min(tip.revision + self.random.random_range(1..40));
+            pieces.push(tip.advance(&batch, to, None));
+            if to == batch.sight.revision {
+                break;
+            }
+        }
+        for (name, fields) in pieces {
+            let keys = site.history.range(name.from..=name.to).map(|(_, keys)| *keys).collect();
+            self.bucket.pieces.insert(name, (keys, fields.moments));
+            site.expected = Expected { revision: name.to, piece: Some(name) };
+        }
+        site.backlog.forget(&batch);
+        true
+    }
+
+    fn back_up(&mut self, site: &Site) -> Name {
+        let (revision, keys) = site.head();
+        let name = Name {
+            cluster: site.cluster,
+            seconds: self.clock(site).div_ceil(1_000),
+            revision,
+            member: self.random.random(),
+        };
+        let label = Label { timeline: site.branch().timeline, index: self.passed, follows: 0 };
+        self.bucket.notes.insert(Note::Label(name, label).to_string());
+        self.bucket.backups.insert(name, keys);
+        name
+    }
+
+    fn verdict(&self, site: &Site) -> Verdict {
+        self.bucket.decide(|catalog| audit(catalog, site.branch(), site.expected)).unwrap()
+    }
+
+    fn inspect(&mut self, site: &mut Site) {
+        self.introduce(site);
+        site.has_begun &= !self.bucket.catalog().is_continued(site.branch());
+        self.work(site);
+        if matches!(self.verdict(site), Verdict::NoBackup | Verdict::Broken(_)) {
+            self.begin_chain(site);
+            let verdict = self.verdict(site);
+            assert!(
+                !matches!(verdict, Verdict::NoBackup | Verdict::Broken(_)),
+                "a new backup mends nothing: {verdict:?}"
+            );
+        }
+    }
+
+    fn remove_old(&mut self, site: &Site) {
+        let (made, own) = (self.back_up(site), site.branch());
+        let retention =
+            Retention { count: self.random.random_range(1..3), age: None, every: Duration::from_secs(10) };
+        let Some(backups) =
+            self.bucket.decide(|catalog| old_backups(catalog, own, &made, retention)).unwrap()
+        else {
+            return;
+        };
+        let mut removed: Vec<Keys> =
+            backups.iter().map(|name| self.bucket.backups.remove(name).unwrap()).collect();
+        let notes = self.bucket.decide(|catalog| old_notes(catalog, own)).unwrap();
+        let before = self.reads_of_backups();
+        for part in self.bucket.decide(|catalog| old_parts(catalog, own)).unwrap() {
+            removed.extend(
+                self.bucket
+                    .list(part)
+                    .iter()
+                    .filter_map(|piece| self.bucket.pieces.remove(piece).unwrap().0.pop()),
+            );
+        }
+        assert_eq!(self.reads_of_backups(), before, "a restore needs a part that was removed");
+        assert!(notes.iter().all(|note| self.bucket.notes.remove(&note.to_string())));
+        assert!(
+            removed.iter().all(|keys| self.descends(site.head().1, *keys)),
+            "another history was removed"
+        );
+        assert!(matches!(self.verdict(site), Verdict::Sound { .. }), "retention has removed too much");
+    }
+
+    /// Returns the uploads that a restore reads for the revision of each backup, and for the newest state.
+    fn reads_of_backups(&self) -> Vec<Option<(Name, Vec<PieceName>)>> {
+        let revisions = self.bucket.backups.keys().map(|name| Some(At::Revision(name.revision)));
+        let read = |at| {
+            let (_, choice) = self.bucket.restore(at, START + self.passed).ok()?;
+            Some((choice.path.backup, choice.path.needed().to_vec()))
+        };
+        revisions.chain([None]).map(read).collect()
+    }
+
+    fn set_clock(&mut self, site: &mut Site) {
+        let before = self.clock(site);
+        site.ahead =
+            [0, 0, 0, 900, -900, 20_000, -20_000, 7_200_000, -7_200_000][self.random.random_range(0..9)];
+        self.record_jump(site, before);
+    }
+
+    /// Records that a site has kept its keys while its clock went from `before` to its present time.
+    fn record_jump(&mut self, site: &Site, before: u64) {
+        let after = self.clock(site);
+        self.seen.entry(site.head().1).or_default().push((before, after.max(before)));
+    }
+
+    fn lose_object(&mut self) {
+        let bucket = &mut self.bucket;
+        let (piece, backup) = (
+            self.random.random_range(0..=bucket.pieces.len()),
+            self.random.random_range(0..=3 * bucket.backups.len()),
+        );
+        match (bucket.backups.keys().nth(backup).copied(), bucket.pieces.keys().nth(piece).copied()) {
+            (Some(backup), _) => drop(bucket.backups.remove(&backup)),
+            (None, Some(piece)) => drop(bucket.pieces.remove(&piece)),
+            // Without its notes, an heir knows only roughly where it has left a parent that still runs.
+            (None, None) if self.sites.iter().all(|site| site.cluster == self.sites[0].cluster) => {
+                *bucket = Bucket::default();
+            }
+            (None, None) => {}
+        }
+    }
+
+    fn found_heir(&mut self) {
+        let Ok((keys, choice)) = self.bucket.restore(None, START + self.passed) else { return };
+        let revision = self.bucket.catalog().highest(None) + JUMP;
+        let heir = Site::new(ClusterId(self.random.random()), [(revision, keys)].into(), None);
+        self.sites.push(Site { parent: Some((choice.tip.branch.cluster, revision)), ..heir });
+        self.with(self.sites.len() - 1, Self::work);
+    }
+
+    fn act(&mut self, has_forks: bool) {
+        let (index, action) =
+            (self.random.random_range(0..self.sites.len()), self.random.random_range(0..100));
+        let (seconds, is_up) = (self.random.random_range(1..12), !self.is_down);
+        self.story.push(format!(
+            "{} s: action {action} of {index}/{}",
+            self.passed / 1_000,
+            self.sites.len()
+        ));
+        match action {
+            0..28 => self.pass(seconds, Some(index)),
+            28..42 => self.pass(3 * seconds, None),
+            42 if seconds < 3 => self.pass(1_000 + 100 * seconds, Some(index)),
+            43..52 => self.with(index, |world, site| {
+                // The new leader was a follower, or its process is new.
+                if seconds % 2 == 0 {
+                    site.backlog = Backlog::default();
+                }
+                if seconds < 4 {
+                    world.set_clock(site);
+                }
+                site.has_begun = false;
+                world.work(site);
+            }),
+            52..55 => self.with(index, Self::set_clock),
+            55..62 => self.is_down = is_up && seconds > 3,
+            62..65 => self.sites[index].compacted = self.sites[index].head().0,
+            65..69 => self.lose_object(),
+            69..77 if is_up && self.sites[index].has_begun => self.with(index, |world, site| {
+                world.inspect(site);
+                world.remove_old(site);
+            }),
+            77..86 if is_up => self.with(index, Self::inspect),
+            86..90 if has_forks => {
+                let Site { cluster, history, timeline, parent, .. } = &self.sites[index];
+                let copy = Site { parent: *parent, ..Site::new(*cluster, history.clone(), *timeline) };
+                // The copy has a correct clock. To the folder, it is a new leader whose clock may differ.
+                self.record_jump(&copy, self.clock(&self.sites[index]));
+                self.sites.push(copy);
+            }
+            90..93 if is_up && has_forks => self.found_heir(),
+            93..96 if is_up => {
+                let lost = std::mem::take(&mut self.sites);
+                self.found_heir();
+                if self.sites.is_empty() {
+                    self.sites = lost;
+                }
+            }
+            96.. if self.sites.len() > 1 => drop(self.sites.remove(index)),
+            _ => {}
+        }
+    }
+
+    /// Checks the newest state, and returns it.
+    fn check_newest(&self) -> Option<Keys> {
+        let newest = self.bucket.restore(None, START + self.passed).map(|(keys, _)| keys);
+        for site in self.sites.iter().filter(|site| site.has_begun && site.backlog.batch().is_none()) {
+            if matches!(self.verdict(site), Verdict::Sound { .. }) {
+                assert_eq!(newest, Ok(site.head().1), "the lag is 0");
+            }
+        }
+        let newest = newest.ok()?;
+        let last_pieces = self.bucket.catalog().listed.into_values().filter_map(|mut pieces| pieces.pop());
+        for keys in last_pieces
+            .filter_map(|piece| self.bucket.pieces[&piece].0.last())
+            .chain(self.bucket.backups.values())
+        {
+            assert!(self.descends(newest, *keys), "the restore passes over uploaded writes");
+        }
+        Some(newest)
+    }
+
+    /// Checks some times and revisions. Returns how many of them were restored.
+    fn check_moments(&mut self, newest: Option<Keys>) -> usize {
+        let (now, mut restored) = (START + self.passed, 0);
+        let (listed, _) = self.bucket.decide(|catalog| reachable(catalog, now)).unwrap();
+        let listed: Vec<_> = listed.into_iter().filter(|reach| reach.branch.is_none()).collect();
+        let edges =
+            listed.iter().filter_map(|reach| reach.millis).flat_map(|(from, to)| [from, to, to + 5_001]);
+        let times: Vec<u64> =
+            (0..4).map(|_| self.random.random_range(START..now + 9_000)).chain(edges).collect();
+        for millis in times {
+            let within = |more| {
+                listed
+                    .iter()
+                    .filter_map(|reach| reach.millis)
+                    .any(|(from, to)| (from..=to + more).contains(&millis))
+            };
+            let Ok((keys, choice)) = self.bucket.restore(Some(At::Time(millis)), now) else {
+                assert!(!within(0), "{millis} is listed, and refused: {listed:?}");
+                continue;
+            };
+            assert!(within(5_000) || choice.path.pieces.is_empty(), "{millis} is not listed: {listed:?}");
+            let is_near = |(from, to): &(u64, u64)| (from - 5_000..=to + 5_000).contains(&millis);
+            assert!(
+                self.seen[&keys].iter().any(is_near),
+                "{millis}: {choice:?} was the state at {:?}",
+                self.seen[&keys]
+            );
+            assert!(newest.is_none_or(|newest| self.descends(newest, keys)));
+            restored += 1;
+        }
+        for (from, to) in listed.iter().map(|reach| reach.revisions) {
+            let revision = self.random.random_range(from..=to);
+            let (keys, choice) = self.bucket.restore(Some(At::Revision(revision)), now).unwrap();
+            assert!(choice.revision == revision && newest.is_none_or(|newest| self.descends(newest, keys)));
+        }
+        restored
+    }
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}\n{:#?}", self.story.join("\n"), self.bucket.notes);
+            self.bucket.backups.keys().for_each(|name| eprintln!("{name}"));
+            self.bucket
+                .catalog()
+                .listed
+                .values()
+                .filter_map(|pieces| pieces.last())
+                .for_each(|last| eprintln!("{last}"));
+        }
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_restore_equals_the_model_or_refuses() {
+    let seeds = std::env::var("FOLDER_SEEDS").unwrap_or("0..120".into());
+    let (first, end) = seeds
+        .split_once("..")
+        .map(|(first, end)| (first.parse().unwrap(), end.parse::<u64>().unwrap()))
+        .unwrap();
+    check_seeds(first..end);
+}
+
+#[test]
+fn the_restores_of_a_few_seeds_equal_the_model() {
+    // In the last one, a copy finds the chain of another copy, after the folder has lost the notes of both.
+    check_seeds((0..16).chain([3855]));
+}
+
+fn check_seeds(seeds: impl Iterator<Item = u64>) {
+    let (mut checks, mut newest_states, mut moments) = (0, 0, 0);
+    for seed in seeds {
+        let mut world = World {
+            random: StdRng::seed_from_u64(seed),
+            began: Instant::now(),
+            passed: 0,
+            bucket: Bucket::default(),
+            is_down: false,
+            sites: vec![Site::new(A, [(1, 0)].into(), None)],
+            before: vec![None],
+            seen: BTreeMap::new(),
+            story: vec![format!("seed {seed}")],
+        };
+        for _ in 0..40 {
+            world.pass(1, None);
+            world.act(seed % 2 == 1);
+            world.pass(1, None);
+            let newest = world.check_newest();
+            moments += world.check_moments(newest);
+            (checks, newest_states) = (checks + 1, newest_states + usize::from(newest.is_some()));
+        }
+    }
+    println!("{checks} checks: {newest_states} newest states and {moments} times were restored");
+    assert!(newest_states > checks / 2 && moments > 2 * checks, "refusing everything is no solution");
+}

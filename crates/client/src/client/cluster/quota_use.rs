@@ -1,0 +1,25 @@
+//! How much of its quota a store uses.
+
+/// The header with which a member that has `--compact-near-quota` answers `Status`. Clients of 0.7.0 read the room
+/// only beside it.
+pub const COMPACTS_HEADER: &str = "setstone-compact-near-quota";
+/// The header in which that member tells how many bytes of live data it can still take by compacting its history.
+pub const ROOM_HEADER: &str = "setstone-room";
+/// The header with which a request for `Status` asks that member to survey its history first.
+pub const SURVEY_HEADER: &str = "setstone-survey";
+
+/// The quota of a member, and the bytes that count against it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QuotaUse {
+    pub(crate) quota: u64,
+    pub(crate) used: u64,
+    /// Bytes for which the member is known to make room by compaction; `None` if it does not compact for a write.
+    pub(crate) room: Option<u64>,
+}
+
+impl QuotaUse {
+    /// Converts the fields of a status. Returns `None` if it names no quota, as that of etcd before 3.6.
+    pub fn new(quota: i64, used: i64, room: Option<u64>) -> Option<Self> {
+        (quota > 0).then_some(Self { quota: quota as u64, used: used.max(0) as u64, room })
+    }
+}

@@ -1,0 +1,118 @@
+//! Short forms of the common calls for keyspaces and for stores of typed values.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::kv::{self, Kv};
+use super::typed::{Format, encode};
+use crate::client::streams::mirror::Mirror;
+use crate::client::txn::bytes;
+use crate::client::{Changes, Client, KeyValue, Keyspace, Short, Typed, View, Watcher};
+
+/// The calls whose names [`Client`] has, too.
+impl Keyspace {
+    /// Writes a key, like [`Kv::put`].
+    pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Short<'_, i64> {
+        Kv::put(self, key, value)
+    }
+
+    /// Reads a key, like [`Kv::get`].
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Short<'_, Option<KeyValue>> {
+        Kv::get(self, key)
+    }
+
+    /// Deletes a key, like [`Kv::delete`].
+    pub fn delete(&self, key: impl AsRef<[u8]>) -> Short<'_, bool> {
+        Kv::delete(self, key)
+    }
+
+    /// Watches a key, like [`Kv::watch`].
+    pub fn watch(&self, key: impl AsRef<[u8]>) -> Watcher {
+        Kv::watch(self, key)
+    }
+}
+
+impl<'a, C, T, F> Typed<'a, C, T, F>
+where
+    C: Client + ?Sized,
+    T: Serialize + DeserializeOwned + Send + 'static,
+    F: Format,
+{
+    /// Writes a key. Returns the revision of the write.
+    pub fn put(&self, key: impl AsRef<[u8]>, value: &T) -> Short<'a, i64> {
+        match encode::<T, F>(key.as_ref(), value) {
+            Ok(value) => Kv::put(self.store, key, value),
+            Err(error) => Box::pin(std::future::ready(Err(error))),
+        }
+    }
+
+    /// Reads a key. Returns `None` if it does not exist.
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Short<'a, Option<T>> {
+        let found = Kv::get(self.store, key);
+        Box::pin(found.map(|found| found?.map(|pair| Self::decode(&pair)).transpose()))
+    }
+
+    /// Reads all keys that start with `prefix`, in key order, with their values. One value that cannot be decoded fails
+    /// the call; `range_prefix(prefix)` with [`results`](crate::client::toolkit::Scan::results) has the others.
+    pub fn get_prefix(&self, prefix: impl AsRef<[u8]>) -> Short<'a, Vec<(Bytes, T)>> {
+        let found = Kv::get_prefix(self.store, prefix);
+        let decode = |pair: KeyValue| Ok((pair.key.clone(), Self::decode(&pair)?));
+        Box::pin(found.map(move |found| found?.into_iter().map(decode).collect()))
+    }
+
+    /// Deletes a key. Returns whether it existed.
+    pub fn delete(&self, key: impl AsRef<[u8]>) -> Short<'a, bool> {
+        Kv::delete(self.store, key)
+    }
+
+    /// Watches a key from this call on. The stream ends with an error if the watch does, for example because a
+    /// compaction has overtaken it. [`Typed::mirror`] goes on.
+    pub fn watch(&self, key: impl AsRef<[u8]>) -> Changes<T> {
+        Changes::of_watcher(Kv::watch(self.store, key), Self::decode)
+    }
+
+    /// Watches all keys that start with `prefix`, like [`Typed::watch`].
+    pub fn watch_prefix(&self, prefix: impl AsRef<[u8]>) -> Changes<T> {
+        Changes::of_watcher(self.store.watch_prefix(prefix), Self::decode)
+    }
+
+    /// Returns the present values of the keys that start with `prefix`, and then their changes, like [`Kv::mirror`].
+    pub fn mirror(&self, prefix: impl AsRef<[u8]>) -> Changes<T>
+    where
+        C: Clone + 'static,
+    {
+        Changes::of_mirror(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()), Self::decode)
+    }
+
+    /// Returns a copy of the values of the keys that start with `prefix`, which follows the store. It is filled in the
+    /// background: see [`View::ready`]. Must be called inside a tokio runtime.
+    pub fn view(&self, prefix: impl AsRef<[u8]>) -> View<T>
+    where
+        C: Clone + 'static,
+        T: Sync,
+    {
+        View::open(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()), Self::decode)
+    }
+
+    /// Changes a value, like [`Kv::update`]. Returns the new value.
+    pub fn update(
+        &self,
+        key: impl AsRef<[u8]>,
+        mut change: impl FnMut(Option<T>) -> Option<T> + Send + 'a,
+    ) -> Short<'a, Option<T>> {
+        let (store, key) = (self.store, bytes(key));
+        Box::pin(async move {
+            let mut new = None;
+            let changed = kv::update(store, key.clone(), |old| {
+                new = change(old.map(Self::decode).transpose()?);
+                new.as_ref().map(|new| encode::<T, F>(&key, new)).transpose()
+            });
+            changed.await?;
+            Ok(new)
+        })
+    }
+}

@@ -1,0 +1,336 @@
+//! A range of any size, read in bounded steps at one point of the history.
+//!
+//! A step is [`Scan::pick`], under the caller's lock, and then [`Scan::read`], without it. The state may change
+//! between the steps, but physical compaction must not pass [`Scan::revision`].
+//!
+//! The first pass returns the pairs in the order of the files, which is quick, and learns their number. After
+//! [`Scan::rewind`], a second one returns them in the order of the answer.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::range_rules::{self as rules, key_only, passes};
+use super::ranking::Ranking;
+use crate::command::{Range, SortTarget};
+use crate::key_index::index::Span;
+use crate::key_index::versions::Found;
+use crate::limits::Threshold;
+use crate::records::area::Area;
+use crate::records::history::History;
+use crate::records::record_reader::Reader;
+use crate::refusal::Refusal;
+use crate::reply::RangeResult;
+use crate::{KeyValue, Revision, State};
+
+/// Pairs that were read before, by the revisions that wrote them.
+pub trait RecentPairs {
+    fn get(&self, revision: Revision) -> Option<KeyValue>;
+    /// Offers a pair that was read from the history.
+    fn keep(&self, revision: Revision, pair: &KeyValue);
+    /// Returns whether the other pairs of a record that is read should be offered too.
+    fn wants_neighbours(&self) -> bool;
+}
+
+/// Returns the pair of `revision` from `recent`, or reads it and offers it there. Adds the size of the other pairs that
+/// it offers to `bytes`.
+fn read_through(
+    recent: &dyn RecentPairs,
+    reader: &mut Reader<'_>,
+    revision: Revision,
+    bytes: &mut usize,
+) -> Result<KeyValue, Refusal> {
+    if let Some(pair) = recent.get(revision) {
+        return Ok(pair);
+    }
+    let (entry, others) = if recent.wants_neighbours() {
+        reader.read_with_neighbours(revision)?
+    } else {
+        (reader.read(revision)?, Vec::new())
+    };
+    for other in others.into_iter().filter(|other| !other.tombstone) {
+        *bytes += size_of::<KeyValue>() + other.key.len() + other.value.len();
+        recent.keep(other.revision, &other.into_kv());
+    }
+    let pair = entry.into_kv();
+    recent.keep(revision, &pair);
+    Ok(pair)
+}
+
+/// The progress of a read.
+#[derive(Clone, Debug)]
+pub struct Scan {
+    range: Range,
+    area: Area,
+    /// The first change that the scan does not see.
+    before: Revision,
+    /// The result without its pairs.
+    head: RangeResult,
+    /// The first key that `head` does not count yet.
+    uncounted: Option<Bytes>,
+    /// Size of the pairs that may still be taken, in bytes, if the scan reads a part of a range.
+    room: Option<usize>,
+    /// Maximum number of pairs.
+    limit: usize,
+    /// Number of matching keys after which no more are needed.
+    enough: usize,
+    walk: Walk,
+    /// Collects the pairs of a sorted range, and then passes them to `sorted`.
+    ranking: Option<Ranking>,
+    /// The revisions of a sorted range, the last one first, and how many of them were queued.
+    sorted: (Vec<Revision>, usize),
+    /// Pairs to read, each with its position.
+    queue: VecDeque<(Revision, usize)>,
+    /// Pairs that need no record, each with its position.
+    keys: Vec<(usize, KeyValue)>,
+    /// Whether `queue` is being emptied.
+    is_reading: bool,
+    is_second_pass: bool,
+}
+
+/// The progress through the index.
+#[derive(Clone, Debug)]
+struct Walk {
+    /// The next key, or for a backward walk the end of the remaining keys. `None` after the last key.
+    next: Option<Bytes>,
+    /// Number of keys that passed the filters.
+    matched: usize,
+}
+
+impl Walk {
+    fn begin(range: &Range) -> Self {
+        let first = if rules::is_backward(range) { &range.range_end } else { &range.key };
+        Self { next: Some(first.clone()), matched: 0 }
+    }
+}
+
+impl State {
+    /// Begins a read of `range`.
+    ///
+    /// # Errors
+    /// As for [`State::plan_range`].
+    pub fn scan(&self, range: Range) -> Result<Scan, Refusal> {
+        self.check_readable()?;
+        self.revision_of(&range, self.revision)?;
+        Ok(self.scan_after(range, 0))
+    }
+
+    /// Begins a read of `range`, whose revision was checked, for a command that has made `changes` changes so far.
+    pub(crate) fn scan_after(&self, range: Range, changes: i64) -> Scan {
+        let is_counted = range.revision <= 0 || (range.revision == self.revision && changes == 0);
+        let before = match range.revision {
+            ..=0 => Revision::new(self.revision + 1, changes),
+            asked => Revision::new(asked + 1, 0),
+        };
+        let count = if is_counted { self.index.count(Span::new(&range.key, &range.range_end)) } else { 0 };
+        let revision = self.revision + i64::from(changes > 0);
+        Scan {
+            area: self.area,
+            before,
+            head: RangeResult { revision, count: count as i64, ..RangeResult::default() },
+            uncounted: (!is_counted).then(|| range.key.clone()),
+            room: None,
+            limit: rules::limit(&range),
+            enough: rules::enough(&range),
+            walk: Walk::begin(&range),
+            ranking: rules::ranking(&range),
+            sorted: (Vec::new(), 0),
+            queue: VecDeque::new(),
+            keys: Vec::new(),
+            is_reading: false,
+            is_second_pass: false,
+            range,
+        }
+    }
+
+    /// Returns whether the records that a read at `revision` needs are all there.
+    pub fn has_records_at(&self, revision: i64) -> bool {
+        self.progress.target <= revision
+    }
+}
+
+impl Scan {
+    /// Makes the result end with the pair at which it takes `bytes` bytes of memory, as a limit would. The range must
+    /// not be sorted. Its count is left out, so that the parts of a range together visit each key once.
+    #[must_use]
+    pub fn into_part(self, bytes: usize) -> Self {
+        let head = RangeResult { count: 0, ..self.head };
+        Self { head, uncounted: None, room: Some(bytes), ..self }
+    }
+
+    /// Returns the number of keys, if it is known.
+    fn count(&self) -> Option<usize> {
+        (self.uncounted.is_none() && self.room.is_none()).then_some(self.head.count as usize)
+    }
+
+    /// Returns the revision whose records the scan needs, beside later ones.
+    pub fn revision(&self) -> i64 {
+        self.before.main - 1
+    }
+
+    /// Returns the result without its pairs. It is complete after the first pass.
+    pub fn head(&self) -> &RangeResult {
+        &self.head
+    }
+
+    /// Returns the highest number of pairs that the result can have, as far as it is known.
+    pub fn most_pairs(&self) -> usize {
+        self.count().unwrap_or(usize::MAX).min(self.limit).min(self.enough)
+    }
+
+    /// Returns whether the scan reads so few pairs that they are worth a cache.
+    pub fn is_cacheable(&self) -> bool {
+        let reads_all = self.range.sort_target == SortTarget::Value;
+        let is_short = !Threshold::CachedRangePairs.is_exceeded_by(self.most_pairs());
+        is_short && self.room.is_none() && !reads_all && !self.range.keys_only && !self.range.count_only
+    }
+
+    /// Returns the cost of the next step, in pairs.
+    pub fn cost(&self) -> usize {
+        match self.count() {
+            Some(keys) if self.enough == usize::MAX => keys,
+            Some(_) => self.most_pairs(),
+            None => usize::MAX,
+        }
+    }
+
+    /// Returns the memory that the scan takes, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.ranking.as_ref().map_or(0, Ranking::bytes)
+            + self.sorted.0.capacity() * size_of::<Revision>()
+            + self.queue.capacity() * size_of::<(Revision, usize)>()
+    }
+
+    /// Returns whether this pass has returned all pairs.
+    pub fn is_done(&self) -> bool {
+        let (sorted, queued) = &self.sorted;
+        let has_visited = self.walk.next.is_none() && self.uncounted.is_none();
+        has_visited && self.ranking.is_none() && *queued == sorted.len() && self.queue.is_empty()
+    }
+
+    /// Begins the second pass.
+    pub fn rewind(&mut self) {
+        (self.is_second_pass, self.queue, self.sorted.1) = (true, VecDeque::new(), 0);
+        if !rules::is_sorted(&self.range) {
+            self.walk = Walk::begin(&self.range);
+        }
+    }
+
+    /// Finds the next pairs in the index, unless enough wait to be read.
+    pub fn pick(&mut self, state: &State) {
+        self.count_some(state);
+        let Some(next) = self.walk.next.take_if(|_| !self.is_reading) else { return };
+        let (is_backward, mut bytes) = (rules::is_backward(&self.range), 0);
+        let (from, end) =
+            if is_backward { (self.range.key.clone(), next) } else { (next, self.range.range_end.clone()) };
+        let entries = rules::in_order(&self.range, state.index.entries(Span::new(&from, &end)));
+        for (visited, (key, versions)) in entries.enumerate() {
+            if self.walk.matched >= self.enough {
+                break;
+            }
+            if Threshold::StepKeys.is_reached_by(visited) || Threshold::StepBytes.is_reached_by(bytes) {
+                let suffix: &[u8] = if is_backward { &[0] } else { &[] };
+                self.walk.next = Some([key, suffix].concat().into());
+                return;
+            }
+            if let Some(found) = versions.before(self.before).filter(|found| passes(&self.range, found)) {
+                bytes += self.take(key, &found);
+            }
+        }
+        self.head.more = self.walk.matched > self.limit;
+    }
+
+    /// Counts some keys of a range at an earlier revision.
+    fn count_some(&mut self, state: &State) {
+        let Some(from) = self.uncounted.take() else { return };
+        let span = Span::new(&from, &self.range.range_end);
+        let (count, rest) = state.index.count_at(span, self.revision(), Threshold::StepKeys.get());
+        self.head.count += count as i64;
+        self.uncounted = rest.map(Bytes::copy_from_slice);
+    }
+
+    /// Takes a matching key. Returns the number of bytes that it has copied.
+    fn take(&mut self, key: &[u8], found: &Found) -> usize {
+        let position = self.walk.matched;
+        self.walk.matched += 1;
+        if let Some(room @ 1..) = &mut self.room {
+            let value = if self.range.keys_only { 0 } else { found.size as usize };
+            *room = room.saturating_sub(size_of::<KeyValue>() + key.len() + value);
+            if *room == 0 {
+                self.limit = self.limit.min(self.walk.matched);
+                self.enough = self.limit + 1;
+            }
+        }
+        let must_read = match &mut self.ranking {
+            Some(ranking) => !ranking.add(position, found),
+            None if position < self.limit && self.range.keys_only => {
+                self.keys.push((position, key_only(key, found)));
+                return key.len() + size_of::<KeyValue>();
+            }
+            None => position < self.limit,
+        };
+        if must_read {
+            self.queue.push_back((found.modified, position));
+        }
+        0
+    }
+
+    /// Returns some pairs, each with its position in the result; possibly none.
+    ///
+    /// # Errors
+    /// [`Refusal::Compacted`] if a record is missing. Unless compaction has passed the scan, the engine has lost it.
+    pub fn read(
+        &mut self,
+        history: &dyn History,
+        recent: Option<&dyn RecentPairs>,
+    ) -> Result<Vec<(usize, KeyValue)>, Refusal> {
+        let mut pairs = std::mem::take(&mut self.keys);
+        let has_walked = self.walk.next.is_none();
+        if has_walked && self.queue.is_empty() {
+            self.queue_sorted();
+        }
+        if !self.is_reading && !self.is_second_pass {
+            if !has_walked && !Threshold::FileOrderPairs.is_reached_by(self.queue.len()) {
+                return Ok(pairs);
+            }
+            self.queue.make_contiguous().sort_unstable();
+        }
+        let history = self.area.of(history);
+        let (mut reader, mut bytes) = (Reader::new(&history), 0);
+        pairs.reserve(self.queue.len().min(Threshold::StepPairs.get()));
+        for count in 1.. {
+            let Some((revision, position)) = self.queue.pop_front() else { break };
+            let pair = match recent {
+                Some(recent) => read_through(recent, &mut reader, revision, &mut bytes)?,
+                None => reader.read(revision)?.into_kv(),
+            };
+            bytes += pair.key.len() + pair.value.len();
+            match &mut self.ranking {
+                Some(ranking) => ranking.add_value(position, revision, pair.value),
+                None => pairs.push((position, rules::shown(&self.range, pair))),
+            }
+            if Threshold::StepPairs.is_reached_by(count) || Threshold::StepBytes.is_reached_by(bytes) {
+                break;
+            }
+        }
+        self.is_reading = !self.queue.is_empty();
+        Ok(pairs)
+    }
+
+    /// Moves some pairs of a sorted range from the ranking to their order, or from there to the queue.
+    fn queue_sorted(&mut self) {
+        let (sorted, queued) = &mut self.sorted;
+        if let Some(ranking) = &mut self.ranking {
+            let before = sorted.len();
+            let revisions = std::iter::from_fn(|| ranking.pop_last()).map(|(_, revision)| revision);
+            sorted.extend(revisions.take(Threshold::StepKeys.get()));
+            if sorted.len() - before == Threshold::StepKeys.get() {
+                return;
+            }
+            self.ranking = None;
+        }
+        let most = if self.is_second_pass { Threshold::StepKeys } else { Threshold::FileOrderPairs };
+        self.queue.extend(sorted.iter().rev().skip(*queued).copied().zip(*queued..).take(most.get()));
+        *queued += self.queue.len();
+    }
+}

@@ -1,0 +1,84 @@
+//! Replies to commands. This module contains values only.
+
+/// Result of one operation of a transaction.
+pub use setstone_client::mvcc::command::Outcome as OperationResult;
+pub use setstone_client::mvcc::command::{Deleted, Lifetime, RangeResult, TxnResult};
+use setstone_client::mvcc::{KeyValue, alarm::Alarm};
+
+use super::refusal::Refusal;
+use crate::error::Error;
+use crate::identity::NodeId;
+
+/// Reply to one request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reply {
+    /// Revision of the store after the request.
+    pub revision: i64,
+    pub outcome: Outcome,
+}
+
+/// Result of a command.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    /// The previous pair, if the put asked for it.
+    Put(Option<KeyValue>),
+    DeleteRange(Deleted),
+    Txn(TxnResult),
+    Compact,
+    /// The id of a new lease, and its time to live in seconds.
+    Granted {
+        id: i64,
+        ttl: i64,
+    },
+    /// Result of a lease command that returns no value.
+    Lease,
+    /// Remaining time of a lease. The leader answers this from memory, without the log.
+    Lifetime(Lifetime),
+    /// Result of a cluster command that returns no value, of a step of a restore, or of a change of limits.
+    Cluster,
+    /// The alarm that was raised or disarmed. Empty if the alarm to disarm was not raised.
+    Alarms(Vec<Alarm>),
+    /// The id of an admitted disk. `None` if the same entry admitted another disk of the ordinal, if the ordinal may not
+    /// join, or if the member could not be added.
+    Admitted(Option<NodeId>),
+    /// Result of an auth command that returns no value.
+    Auth,
+    /// A token, and the auth revision at which it was issued. It is empty for a JWT, which is not issued through the log.
+    Authenticated {
+        token: String,
+        revision: u64,
+    },
+}
+
+/// Reason why a request in the log has no reply.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Rejection {
+    /// The command changed nothing, for a reason that clients know by name. That list is part of their API, so a new reason
+    /// is a variant here.
+    Refused(Refusal),
+    /// The write would exceed the limit of a prefix, and changed nothing.
+    OverLimit(String),
+    /// The command does not fit the state, and changed nothing.
+    Invalid(String),
+    /// This member cannot tell. The member that sent the request finds the result in its own log.
+    Unanswered,
+}
+
+impl From<Refusal> for Rejection {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Refused(refusal) => Self::Refused(refusal),
+            Rejection::OverLimit(why) => Self::LimitExceeded(why),
+            Rejection::Invalid(why) => Self::Invalid(why),
+            Rejection::Unanswered => {
+                Self::OutcomeUnknown("only the member that took the request can tell".into())
+            }
+        }
+    }
+}

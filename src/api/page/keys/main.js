@@ -1,0 +1,101 @@
+
+// Start of the page, its places, and the login.
+
+const places = new Places(() => mayDropEdit(model.session), showPlace);
+
+/**
+ * Goes to a place, unless the user wants to keep an edit.
+ * @param {string} place
+ */
+function visit(place) {
+  if (!mayDropEdit(model.session)) return;
+  places.push(place);
+  showPlace();
+}
+
+/** Opens what the URL names. */
+function showPlace() {
+  const { session } = model;
+  const key = keyAt(places.current);
+  session.entry = key === null ? null : newEntry(key);
+  session.editor = places.current === NEW_KEY ? newEditor(null, null) : null;
+  if (key !== null) reveal(session, key);
+  model.focus = session.editor ? "new-key" : session.entry ? "entry-title" : session.cursor && "tree-stop";
+  changed();
+}
+
+/**
+ * Hides a session behind the login form. It returns if its user logs in again.
+ * @param {Session} session
+ */
+function askForLogin(session) {
+  if (session !== model.session || model.login) return;
+  session.token = null;
+  session.reads.abort();
+  model.login = { note: session.user === null ? "" : "Your login has ended. Log in again.", isSending: false };
+  model.focus = "user";
+  places.hide();
+  reconnect();
+  changed();
+}
+
+/**
+ * @param {Login} login
+ * @param {string} name
+ * @param {string} password
+ */
+async function logIn(login, name, password) {
+  if (login.isSending) return;
+  login.isSending = true;
+  login.note = "";
+  try {
+    const { token } = await call({ token: null }, "auth/authenticate", { name, password });
+    enter(name, token);
+  } catch (error) {
+    const { message } = failureOf(error);
+    if (message === "authentication is not enabled") enter(name, null);
+    else login.note = `Not logged in: ${message}.`;
+  }
+  login.isSending = false;
+  changed();
+}
+
+/**
+ * Leaves the login form. The session of another user is dropped, with its edit and its place.
+ * @param {string} name
+ * @param {string | null} token null if authentication is off
+ */
+function enter(name, token) {
+  if (model.session.user !== null && model.session.user !== name) dropSession();
+  const { session } = model;
+  session.user = token === null ? null : name;
+  session.token = token;
+  places.showTo(name);
+  // A reload has hidden the place until its owner is back.
+  if (!session.entry && !session.editor) showPlace();
+  session.link.canResume = false;
+  // Nothing is shown or read until the permissions are known again.
+  session.spans = null;
+  model.login = null;
+  reconnect();
+}
+
+function dropSession() {
+  model.session.token = null;
+  model.session.reads.abort();
+  model.session = newSession(null);
+  places.showTo(null);
+  places.replace("");
+}
+
+function logOut() {
+  if (!mayDropEdit(model.session)) return;
+  dropSession();
+  askForLogin(model.session);
+}
+
+addEventListener("beforeunload", (event) => hasEdit(model.session) && event.preventDefault());
+document.addEventListener("visibilitychange", () => model.session.link.transport === "fetch" && reconnect());
+showPlace();
+reconnect();
+keepCheckingHealth();

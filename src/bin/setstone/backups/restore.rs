@@ -1,0 +1,210 @@
+//! `setstone snapshot restore`: replaces the content of a running cluster by that of a backup.
+
+pub(crate) mod preview;
+
+use std::io::{IsTerminal, Write};
+use std::sync::Arc;
+
+use clap::Args;
+use futures::StreamExt as _;
+use serde_json::json;
+use setstone::client::{Answer, Client, Connection};
+use setstone::internal::embedded::cluster_calls::leader;
+use setstone_backups::folder::names::{Descent, time};
+use setstone_backups::folder::{At, Folder, Saved};
+use setstone_backups::place::{Place, PlaceError, Places};
+use setstone_backups::{self as backups, Content, Survey};
+use setstone_base::env::Clock as _;
+use setstone_base::env::clock::SystemClock;
+use setstone_base::env::tasks::Threads;
+use setstone_base::error::Error;
+use setstone_base::identity::ClusterId;
+use setstone_mvcc::auth::ROOT_USER_LEVEL;
+
+use super::restore_keys::{self, Wish};
+use crate::Global;
+use crate::exit::{Exit, Failure};
+use crate::inputs::saved::{KeyOption, Moment};
+use crate::printing::output;
+use crate::printing::progress::Working;
+
+/// Help after the options.
+pub(crate) const HELP: &str = "\
+All members change at the same moment, and no member stops. Clients use the present content until then. If the
+upload breaks off or the file is damaged, nothing changes.
+
+With --prefix, only those keys come back, as ordinary writes, and all others stay. That is not atomic, and can be
+run again.
+
+Examples:
+  setstone --endpoints a:2379,b:2379,c:2379 snapshot restore backup.db
+  setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --dry-run
+  setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --prefix /app/
+  setstone snapshot restore --at 4711 --prefix /app/       from the store's own history";
+
+#[derive(Args, Clone, Debug)]
+// The comments are clap's help, which is plain text.
+#[allow(clippy::doc_markdown, rustdoc::bare_urls)]
+pub(crate) struct Arguments {
+    /// Backup that `save` wrote, a snapshot of etcd, or a folder with backups: a path, - for standard input, https://…,
+    /// s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME
+    #[arg(value_name = "WHERE", required_unless_present = "prefix")]
+    place: Option<Place>,
+    #[command(flatten)]
+    moment: Moment,
+    #[command(flatten)]
+    keys: KeyOption,
+    /// Bring back only the missing keys that start with this. Without WHERE, from the revision --at of the store itself
+    #[arg(long, value_name = "PREFIX")]
+    prefix: Option<std::ffi::OsString>,
+    /// With --prefix: also give existing keys their saved value
+    #[arg(long, requires = "prefix")]
+    overwrite: bool,
+    /// Only say what would change
+    #[arg(long)]
+    dry_run: bool,
+    /// Replace the content without a question
+    #[arg(long)]
+    yes: bool,
+    /// Flags of `etcdutl snapshot restore`, which get advice instead of the parser's guess
+    #[arg(long, hide = true, aliases = ETCDUTL_FLAGS)]
+    data_dir: Vec<std::ffi::OsString>,
+    /// The switches that come with them
+    #[arg(long, hide = true, alias = "mark-compacted")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    skip_hash_check: Vec<String>,
+}
+
+/// The flags that usually come with `--data-dir`.
+const ETCDUTL_FLAGS: [&str; 5] =
+    ["name", "bump-revision", "initial-cluster", "initial-cluster-token", "initial-advertise-peer-urls"];
+
+pub(crate) async fn run(
+    arguments: &Arguments,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    if !arguments.data_dir.is_empty() || !arguments.skip_hash_check.is_empty() {
+        return Err(Failure::usage(
+            "this command restores into a running cluster, and writes no data directory. To start a new cluster from \
+             a backup, run `setstone serve --seed BACKUP`. For `setstone etcd` or etcd, `etcdutl snapshot restore` \
+             writes a data directory",
+        ));
+    }
+    let Arguments { overwrite, dry_run, yes, .. } = *arguments;
+    let prefix = arguments.prefix.clone().map(|prefix| prefix.into_encoded_bytes().into());
+    let wish = prefix.map(|prefix| Wish { prefix, overwrite, dry_run, yes });
+    let Some(place) = &arguments.place else {
+        let (Some(wish), Some(At::Revision(revision))) = (&wish, arguments.moment.at) else {
+            return Err(Failure::usage(
+                "name a backup, or a revision of the store with --at; the store knows no times",
+            ));
+        };
+        return restore_keys::from_history(revision, wish, global, out).await;
+    };
+    let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
+    let unreadable = |error| Failure::backup(saved.path(), &error);
+    // Both read everything first, so that a damaged backup changes nothing.
+    if let Some(wish) = &wish {
+        let (_, content) =
+            Working::during("verifying the backup", || saved.existing()).map_err(unreadable)?;
+        return restore_keys::from_backup(content, wish, global, out).await;
+    }
+    let (survey, content) =
+        Working::during("verifying the backup", || saved.for_rewrite()).map_err(unreadable)?;
+    let store = global.client()?;
+    let connection = leader(store.connections()).await?;
+    if dry_run {
+        return preview::run(&saved, &survey, content, global, out).await;
+    }
+    if !survey.head.auth_enabled && store.auth_status().await?.value.enabled {
+        check_keeps_root(&connection).await?;
+        eprintln!(
+            "The backup has no authentication. It stays on, and the user root keeps its present password."
+        );
+    }
+    if !yes && !confirm(&survey, &connection).await? {
+        return Err(Failure::new(Exit::Failed, "nothing was changed"));
+    }
+    let answer = upload(&connection, content).await?;
+    if let Err(error) = note_descent(place, &saved, answer.header.cluster).await {
+        eprintln!("Warning: the folder does not learn where this cluster's content comes from: {error}");
+    }
+    let document = json!({
+        "file": saved.path().display().to_string(),
+        "backup_revision": survey.head.revision,
+        "backup_time": saved.origin.map(|origin| time(origin.millis)),
+        "keys": survey.keys,
+        "leases": survey.leases,
+        "users": survey.users,
+    });
+    let text = format!(
+        "Restored {} of revision {} from {}; the store is at revision {}",
+        output::counted(i64::try_from(survey.keys).unwrap_or(i64::MAX), "key"),
+        survey.head.revision,
+        saved.path().display(),
+        answer.header.revision,
+    );
+    output::print_answer(out, global, &answer, document, &text)?;
+    Ok(Exit::Ok)
+}
+
+/// Refuses a member that would turn authentication off with the restore.
+async fn check_keeps_root(member: &Connection) -> Result<(), Failure> {
+    let member = member.version().await?;
+    if member.newest_level >= ROOT_USER_LEVEL {
+        return Ok(());
+    }
+    let text = format!(
+        "the backup has no authentication, and the leader's version {} would turn it off; upgrade the members first",
+        member.version
+    );
+    Err(Failure::new(Exit::Failed, text))
+}
+
+/// Records that the cluster has taken over from another one, if both make their backups to this folder.
+async fn note_descent(place: &Place, saved: &Saved, cluster: ClusterId) -> Result<(), PlaceError> {
+    let Some(origin) = saved.origin.filter(|origin| origin.cluster != cluster) else { return Ok(()) };
+    let folder = Folder { places: Places::real(), place: place.clone() };
+    if !folder.places.is_folder(place).await? {
+        return Ok(());
+    }
+    let mut catalog = folder.catalog().await?;
+    if catalog.knows(cluster) {
+        let descent = Descent { cluster, millis: SystemClock.unix_millis(), parent: origin.cluster };
+        folder.note_descent(&mut catalog, descent, 0).await?;
+    }
+    Ok(())
+}
+
+/// Replaces the content of the cluster, and shows the progress.
+async fn upload(connection: &Connection, content: Box<dyn Content>) -> Result<Answer<()>, Error> {
+    let head = *content.head();
+    let bar = output::progress_bar(head.bytes);
+    let items = backups::stream(content, Arc::new(Threads)).map(|portion| {
+        let portion = portion.map_err(|error| Error::Invalid(error.to_string()))?;
+        bar.inc(portion.iter().map(backups::counted_bytes).sum());
+        Ok(portion)
+    });
+    let restored = connection.restore(head, None, std::pin::pin!(items)).await;
+    bar.finish_and_clear();
+    restored
+}
+
+/// Asks whether the content may be replaced.
+async fn confirm(survey: &Survey, connection: &Connection) -> Result<bool, Failure> {
+    if !std::io::stdin().is_terminal() {
+        return Err(Failure::usage(
+            "a restore replaces all keys, leases, users and limits; confirm it with --yes",
+        ));
+    }
+    let revision = connection.status().await?.header.revision;
+    let warning = format!(
+        "This replaces all keys, leases, users and limits of the cluster at {}, which is at revision {revision}, \
+         by the {} of a backup of revision {}.",
+        connection.endpoint().authority(),
+        output::counted(i64::try_from(survey.keys).unwrap_or(i64::MAX), "key"),
+        survey.head.revision,
+    );
+    Ok(output::confirm(&warning)?)
+}

@@ -1,0 +1,65 @@
+//! Warns when the clocks of the leader and a follower differ. Consensus does not care, but the times of backups and
+//! events and the lifetimes of tokens and certificates come from these clocks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use crate::env::Clock;
+use crate::identity::NodeId;
+use crate::limits;
+use crate::raft::Consensus;
+use crate::supervisor::Task;
+
+/// Returns the least number of milliseconds by which a peer's clock is ahead; negative if it is behind. The peer read
+/// `theirs` between two readings of this member, so a slow link proves nothing.
+fn ahead(before: u64, theirs: u64, after: u64) -> i64 {
+    (theirs as i64).saturating_sub(theirs.clamp(before.min(after), before.max(after)) as i64)
+}
+
+/// Compares the clocks until consensus ends.
+pub(crate) async fn run(consensus: Consensus, clock: Arc<dyn Clock>) {
+    let mut warned = BTreeMap::<NodeId, Instant>::new();
+    loop {
+        warned.retain(|_, at| at.elapsed() < limits::CLOCK_REMINDER);
+        let (me, leader) = (consensus.id(), consensus.leader());
+        let members = consensus.membership().unwrap_or_default().ids().into_iter();
+        let peers = members.filter(|id| *id != me && [Some(me), Some(*id)].contains(&leader));
+        let (consensus, clock) = (&consensus, &clock);
+        let ask = |peer| async move {
+            let before = clock.unix_millis();
+            let theirs = consensus.time_of(peer).await?;
+            Some((peer, ahead(before, theirs, clock.unix_millis())))
+        };
+        let mut largest = 0;
+        for (peer, millis) in join_all(peers.map(ask)).await.into_iter().flatten() {
+            largest = largest.max(millis.unsigned_abs());
+            if u128::from(millis.unsigned_abs()) > limits::CLOCK_DIFFERENCE.as_millis()
+                && !warned.contains_key(&peer)
+            {
+                warned.insert(peer, Instant::now());
+                let peer_ahead_seconds = millis as f64 / 1e3;
+                tracing::warn!(%peer, peer_ahead_seconds, "high clock drift: the clocks of two members differ; synchronize them");
+            }
+        }
+        consensus.metrics().changes.clock_difference.set((largest / 1_000) as i64);
+        consensus.duty(Task::Clocks).succeeded(limits::CLOCK_LOOK_INTERVAL);
+        sleep(limits::CLOCK_LOOK_INTERVAL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_the_round_trip_cannot_explain_is_a_difference() {
+        assert_eq!(
+            [8_000, 10_000, 13_000, 15_000, 16_500].map(|theirs| ahead(10_000, theirs, 15_000)),
+            [-2_000, 0, 0, 0, 1_500]
+        );
+        assert_eq!(ahead(15_000, 12_000, 10_000), 0, "the own clock was set back meanwhile");
+    }
+}

@@ -1,0 +1,66 @@
+//! When a lasting failure of automatic backups is reported again. Pure.
+
+use std::time::Duration;
+
+use crate::limits;
+use crate::mvcc::conditions::Failing;
+
+/// What to do with a failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Skip,
+    /// Changes the condition without an event.
+    Record,
+    /// Changes it with an event.
+    Announce,
+}
+
+/// Returns whether two reasons begin with the same words, so that people need not read both. Numbers may differ.
+pub(super) fn are_alike(one: &str, other: &str) -> bool {
+    let words = |text: &str| {
+        text.split_whitespace().take(12).filter(|word| !word.contains(char::is_numeric)).collect::<String>()
+    };
+    words(one) == words(other)
+}
+
+/// Decides on a failure. All that decisions read is stored whatever the reason says.
+pub(super) fn step(known: Option<&Failing>, new: &Failing) -> Step {
+    let Some(known) = known else { return Step::Announce };
+    let is_alike = are_alike(&known.reason, &new.reason);
+    let pause = if is_alike { limits::UPLOAD_FAILURE_REMINDER } else { limits::UPLOAD_REASON_INTERVAL };
+    if Duration::from_millis(new.reported.abs_diff(known.reported)) >= pause {
+        Step::Announce
+    } else if (&known.member, known.after) != (&new.member, new.after) {
+        Step::Record
+    } else {
+        Step::Skip
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wording_of_a_reason_decides_only_about_events() {
+        let known = Failing { member: "a".into(), reason: "no answer in 5 s".into(), ..Failing::default() };
+        for (member, after, reason, seconds, expected) in [
+            ("a", None, "no answer in 70 s", 3_599, Step::Skip),
+            ("a", None, "no answer in 70 s", 3_600, Step::Announce),
+            ("a", None, "denied", 9, Step::Skip),
+            ("a", None, "denied", 10, Step::Announce),
+            ("b", None, "no answer in 5 s", 10, Step::Record),
+            ("a", Some(7), "denied", 0, Step::Record),
+        ] {
+            let new = Failing {
+                member: member.into(),
+                since: 0,
+                reported: seconds * 1_000,
+                after,
+                reason: reason.into(),
+            };
+            assert_eq!(step(Some(&known), &new), expected, "{new:?}");
+            assert_eq!(step(None, &new), Step::Announce);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! A member without a key beside encrypted backups (docs/design/encryption.md). It uploads nothing, says so in its status,
+//! and leaves the lead to a member with a key.
+
+use tokio::time::{Instant, sleep};
+
+use super::uploads::Uploading;
+use crate::backups::folder::Catalog;
+use crate::backups::place::name::Name;
+use crate::backups::place::{PlaceError, Remedy};
+use crate::limits;
+
+/// Returns the backups with the latest time. Two members may make one in the same second.
+fn newest(catalog: &Catalog) -> Vec<Name> {
+    let latest = catalog.backups.iter().map(|name| name.seconds).max();
+    catalog.backups.iter().filter(|name| Some(name.seconds) == latest).copied().collect()
+}
+
+impl Uploading {
+    fn missing_key(&self) -> Option<String> {
+        self.consensus.metrics().changes.missing_key.lock().clone()
+    }
+
+    /// Returns whether this member has no key file, and has found the newest backup encrypted.
+    pub(super) fn lacks_key(&self) -> bool {
+        self.missing_key().is_some()
+    }
+
+    fn set_encrypted(&self, backup: Option<Name>) {
+        let reason = backup.map(|name| {
+            format!("it has no key, and the newest backup is encrypted: {}", self.folder.at(&name))
+        });
+        let mut known = self.consensus.metrics().changes.missing_key.lock();
+        if let (None, Some(reason)) = (&*known, &reason) {
+            tracing::error!("this member uploads nothing, because {reason}");
+        }
+        *known = reason;
+    }
+
+    /// Fails if this member would put plain text beside encrypted backups, or cannot tell for now. The catalog may be
+    /// old, so it never ends that state.
+    pub(super) async fn check_form(&self, catalog: &Catalog) -> Result<(), PlaceError> {
+        if self.folder.place.is_encrypted() {
+            return Ok(());
+        }
+        if !self.lacks_key() {
+            match self.find_encrypted(catalog).await {
+                Ok(Some(backup)) => self.set_encrypted(Some(backup)),
+                Err(error) if error.remedy == Remedy::Wait => return Err(error),
+                // A backup that the folder refuses for good, as after a change of its own key, needs a successor.
+                Ok(None) | Err(_) => {}
+            }
+        }
+        let place = self.folder.place.to_string();
+        self.missing_key().map_or(Ok(()), |reason| Err(PlaceError { place, reason, remedy: Remedy::Change }))
+    }
+
+    /// Returns the newest backup if it is encrypted. Reads the first bytes of a plain one only once.
+    async fn find_encrypted(&self, catalog: &Catalog) -> Result<Option<Name>, PlaceError> {
+        let names = newest(catalog);
+        if *self.progress.plain_backups.lock() != names {
+            for name in &names {
+                if self.folder.is_encrypted(&name.to_string()).await? == Some(true) {
+                    return Ok(Some(*name));
+                }
+            }
+            *self.progress.plain_backups.lock() = names;
+        }
+        Ok(None)
+    }
+
+    /// Keeps the status current, and hands the lead over while this member cannot encrypt, until consensus ends.
+    pub(super) async fn watch_key(self) {
+        // A slow folder must not delay the hand-over.
+        futures::future::join(self.watch_folder(), self.leave_lead_to_key_holder()).await;
+    }
+
+    /// Looks at the folder at the start, and then while it is encrypted or a peer may encrypt it.
+    async fn watch_folder(&self) {
+        if self.folder.place.is_encrypted() {
+            return;
+        }
+        let mut has_looked = false;
+        loop {
+            if !has_looked || self.lacks_key() || !(self.world.key_holders)().is_empty() {
+                let look = async {
+                    self.find_encrypted(&Catalog::new(self.folder.contents().await?.files, &[])).await
+                };
+                // The uploads report a folder that fails, and check it themselves before they write.
+                if let Ok(backup) = look.await {
+                    self.set_encrypted(backup);
+                    has_looked = true;
+                }
+            }
+            sleep(limits::MISSING_KEY_INTERVAL).await;
+        }
+    }
+
+    async fn leave_lead_to_key_holder(&self) {
+        loop {
+            sleep(limits::PIECE_INTERVAL).await;
+            let cannot_encrypt = self.lacks_key() || self.folder.places.key_error().is_some();
+            if !(cannot_encrypt && self.consensus.is_leader()) {
+                continue;
+            }
+            let holders = (self.world.key_holders)();
+            if holders.is_empty() {
+                continue;
+            }
+            let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
+            if self.consensus.hand_over(deadline, |id| holders.contains(&id)).await {
+                self.warn("this member has handed over the lead, because it has no key for the backups");
+            }
+            sleep(limits::MISSING_KEY_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Periodic background tasks of a member. Most of them act on the leader only. The module uses the handle of
+//! `raft`, the values of `mvcc` and the configuration. It does not depend on the API or on membership.
+//!
+//! * `space`: monitors the volume, and refuses writes that grow the store before it is full; on every member
+//! * `scrub`: finds damage to the state early, and starts its repair; on every member
+//! * `compactor`: automatic compaction
+//! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
+//! * `memory`: compaction before the indexes outgrow the memory; `history`: the bound on its part; on every member
+//! * `corruption`: comparison of the members' stores
+//! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
+//! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
+//! * `upload_proof`: whether changes are uploaded; on every member
+//! * `missing_key`: a member without a key beside encrypted backups; on every member
+//! * `role_notes`: what the folder must know about the role of the cluster
+//! * `failures`: when a lasting failure of these is reported again
+//! * `clocks`: comparison of the members' clocks
+//! * `progress`: what duties with long periods keep across restarts
+
+mod backup_turns;
+mod backups;
+mod changes;
+mod clocks;
+mod compactor;
+mod corruption;
+mod failures;
+mod history;
+mod inspection;
+mod memory;
+mod missing_key;
+mod progress;
+mod quota;
+mod quota_plan;
+mod role_notes;
+mod scrub;
+mod space;
+mod tenure;
+mod upload_proof;
+mod uploads;
+
+#[cfg(test)]
+pub(crate) use clocks::run as compare_clocks;
+#[cfg(test)]
+pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
+#[cfg(test)]
+pub(crate) use memory::run as free_memory;
+pub(crate) use space::Volume;
+pub(crate) use uploads::{Surroundings, Uploading};
+
+use crate::backups::folder::Folder;
+use crate::config::{HistoryMemory, Maintenance, Tuning};
+use crate::env::simulated;
+use crate::raft::Consensus;
+use crate::supervisor::Task;
+
+/// Starts the background tasks of a member. They end with consensus. Returns the uploads, if there are any.
+pub(crate) fn start(
+    consensus: &Consensus,
+    tuning: &Tuning,
+    compact_near_quota: bool,
+    history_memory: HistoryMemory,
+    volume: Volume,
+    surroundings: Surroundings,
+) -> Option<Uploading> {
+    let maintenance = &tuning.maintenance;
+    if maintenance.disk_reserve_bytes > 0 {
+        let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
+        consensus.spawn(Task::Space, space::monitor(consensus.clone(), reserve, segment));
+    }
+    consensus.spawn(Task::Scrub, scrub::run(consensus.clone(), volume.clone()));
+    if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
+        consensus.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
+    }
+    let uploads = maintenance.backups.as_ref().map(|settings| Uploading {
+        consensus: consensus.clone(),
+        world: surroundings.clone(),
+        folder: Folder { places: surroundings.places.clone(), place: settings.to.clone() },
+        progress: std::sync::Arc::default(),
+    });
+    if compact_near_quota {
+        quota::start(consensus, maintenance.quota());
+        let bound =
+            history_memory.bytes(maintenance).map(|bytes| history::HistoryBound::new(bytes, uploads.clone()));
+        consensus.spawn(Task::IndexMemory, memory::run(consensus.clone(), bound));
+    } else {
+        consensus
+            .spawn(Task::Defragmentation, quota::defragment_standby(consensus.clone(), maintenance.quota()));
+    }
+    consensus.spawn(Task::Digests, corruption::digests_periodically(consensus.clone()));
+    if maintenance.corrupt_check_at_start {
+        consensus.spawn(Task::Job, corruption::at_start(consensus.clone()));
+    }
+    // Nobody reads the warning in a simulation, and further messages would change what each seed does.
+    if !simulated::is_running() {
+        consensus.spawn(Task::Clocks, clocks::run(consensus.clone(), surroundings.clock));
+    }
+    let Some((settings, member)) = maintenance.backups.as_ref().zip(uploads) else {
+        uploads::end_reports(consensus);
+        return None;
+    };
+    if member.world.keeping.changes {
+        consensus.spawn(Task::FolderWatch, member.clone().keep_looking());
+    }
+    let (tenure, key) = (tenure::run(member.clone()), member.clone().watch_key());
+    consensus.spawn(Task::Tenure, async {
+        tokio::select! {
+            () = tenure => {}
+            () = key => {}
+        }
+    });
+    consensus.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
+    Some(member)
+}
+
+/// Starts the duties whose periods may be longer than the life of a process, and keeps their timers.
+async fn start_timed(consensus: Consensus, maintenance: Maintenance, volume: Volume) {
+    let progress = progress::Progress::resume(&consensus, &volume).await;
+    if let Some(mode) = maintenance.auto_compaction {
+        consensus.spawn(Task::AutoCompaction, compactor::run(consensus.clone(), mode, progress.clone()));
+    }
+    if let Some(interval) = maintenance.corrupt_check_interval {
+        consensus
+            .spawn(Task::Hashes, corruption::periodically(consensus.clone(), interval, progress.clone()));
+    }
+    progress.keep_saving(consensus, volume).await;
+}

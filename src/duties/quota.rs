@@ -1,0 +1,266 @@
+//! Keeps the store below its quota, with `--compact-near-quota` (docs/design/quota.md). The leader compacts old
+//! history and disarms the quota's alarm. A follower compacts only for a write that waits on it. Every member
+//! defragments its own files. [`super::quota_plan`] decides.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::quota_plan::{Quota, Remedy, Situation, Step};
+use crate::error::Error;
+use crate::limits;
+use crate::mvcc::alarm::{AlarmCommand, Cause};
+use crate::mvcc::command::{Command, Compact, Refusal, Request};
+use crate::mvcc::role::Role;
+use crate::mvcc::{Measure, Survey};
+use crate::raft::Consensus;
+use crate::supervisor::Task;
+
+/// Starts the tasks. `quota` is in bytes; a negative number means none.
+pub(super) fn start(consensus: &Consensus, quota: i64) {
+    // Without a quota there may still be an alarm from the time when there was one.
+    let quota = Quota(u64::try_from(quota).unwrap_or(u64::MAX));
+    consensus.room().headroom.enable(quota.0);
+    let keeper = Keeper {
+        consensus: consensus.clone(),
+        quota,
+        next_survey: quota.next_survey(0, 0),
+        live: 0,
+        surveyed: None,
+        logged: None,
+        compactions: 0,
+    };
+    consensus.spawn(Task::Quota, keeper.run());
+    consensus.spawn(Task::QueueCapacity, survey_for_clients(consensus.clone(), quota));
+    consensus.spawn(Task::Defragmentation, defragment(consensus.clone(), quota));
+}
+
+/// Defragments while the cluster follows another one, for a member without the setting. An operator defragments a primary
+/// at its alarm, but a standby raises none, and would be full at its promotion.
+pub(super) async fn defragment_standby(consensus: Consensus, quota: i64) {
+    let (mut role, quota) =
+        (consensus.machine().watch_role(), Quota(u64::try_from(quota).unwrap_or(u64::MAX)));
+    loop {
+        consensus.duty(Task::Defragmentation).rests(limits::DUTY_RETRY);
+        let is_primary = role.borrow_and_update().0 == Role::Primary;
+        tokio::select! {
+            biased;
+            _ = role.changed() => {}
+            () = sleep(limits::DUTY_RETRY), if is_primary => {}
+            () = defragment(consensus.clone(), quota), if !is_primary => {}
+        }
+    }
+}
+
+struct Keeper {
+    consensus: Consensus,
+    quota: Quota,
+    /// See [`Quota::next_survey`].
+    next_survey: u64,
+    /// Live bytes at the last survey.
+    live: u64,
+    /// Revision, compacted revision and presence of the alarm at the last survey.
+    surveyed: Option<(i64, i64, bool)>,
+    /// Time of the last log line about compactions.
+    logged: Option<Instant>,
+    /// Number of compactions since then.
+    compactions: u64,
+}
+
+impl Keeper {
+    async fn run(mut self) {
+        let mut applied = self.consensus.machine().watch_applied();
+        let duty = self.consensus.duty(Task::Quota);
+        loop {
+            applied.mark_unchanged();
+            let checked = self.check().await;
+            let report = |pause: &Option<_>| duty.succeeded(pause.unwrap_or(limits::QUOTA_CHECK_INTERVAL));
+            let pause = checked.inspect(report).unwrap_or_else(|error| {
+                duty.failed(&error);
+                tracing::debug!(%error, "no room was made below the quota; this will be retried");
+                Some(limits::QUOTA_CHECK_INTERVAL)
+            });
+            sleep(pause.unwrap_or_default().max(limits::QUOTA_CHECK_PAUSE)).await;
+            if pause.is_none() {
+                tokio::select! {
+                    Ok(()) = applied.changed() => {}
+                    () = self.consensus.room().headroom.requested() => {}
+                    () = sleep(limits::QUOTA_CHECK_INTERVAL) => {}
+                }
+            }
+        }
+    }
+
+    /// Returns the time until the next check; `None` if that can wait for a change.
+    async fn check(&mut self) -> Result<Option<Duration>, Error> {
+        let machine = self.consensus.machine();
+        let (figures, wanted) = (machine.figures(), self.consensus.room().headroom.take_wanted());
+        if !machine.is_settled() {
+            return Ok(None);
+        }
+        if figures.is_compacting() {
+            // The size says nothing until the records are removed. That may have paused for a snapshot or a read.
+            machine.resume_compaction();
+            return Ok(Some(Duration::ZERO));
+        }
+        let now = self.situation(wanted);
+        if now.used < self.live {
+            // Keys were deleted and compacted since the last survey, so its figures no longer hold.
+            (self.live, self.next_survey) = (0, self.quota.next_survey(0, 0));
+        }
+        let state = (figures.revision, figures.compacted, now.has_alarm);
+        match self.quota.step(now, self.next_survey, self.surveyed != Some(state)) {
+            Step::Wait => Ok(None),
+            Step::Disarm => self.disarm().await.map(|()| Some(limits::QUOTA_CHECK_INTERVAL)),
+            // Only the source decides about compactions.
+            Step::Survey if machine.follows() => Ok(None),
+            Step::Survey => {
+                self.consensus.duty(Task::Quota).begins_step(self.consensus.slowest_pass());
+                let started = Instant::now();
+                let Some(survey) = machine.survey(Measure::Quota).await? else {
+                    return Ok(Some(Duration::ZERO));
+                };
+                let rest = started.elapsed() * limits::QUOTA_SURVEY_REST;
+                let has_compacted = self.act(Situation { used: survey.used(), ..now }, &survey).await?;
+                self.surveyed = Some(state);
+                Ok(Some(if has_compacted { Duration::ZERO } else { rest }))
+            }
+        }
+    }
+
+    fn situation(&self, wanted: u64) -> Situation {
+        Situation {
+            used: self.consensus.machine().figures().history_bytes,
+            wanted,
+            leads: self.consensus.is_leader(),
+            has_alarm: !self.consensus.quota_alarms().is_empty(),
+        }
+    }
+
+    /// Acts on a survey. Returns whether the store was compacted.
+    async fn act(&mut self, now: Situation, survey: &Survey) -> Result<bool, Error> {
+        let (live, headroom) = (survey.live(), &self.consensus.room().headroom);
+        self.live = live;
+        let compaction = match self.quota.remedy(now, live) {
+            Remedy::Free(bytes) => survey.revision_that_frees(bytes).map(|revision| (revision, bytes)),
+            Remedy::Nothing => None,
+            Remedy::Refuse => {
+                headroom.set_most(survey.revision(), self.quota.room(live));
+                None
+            }
+            Remedy::Raise => {
+                self.consensus.raise_for_quota().await;
+                None
+            }
+        };
+        let Some((revision, bytes)) = compaction else {
+            // The write that has waited meanwhile asks again if this does not refuse it.
+            headroom.take_wanted();
+            self.next_survey = self.quota.next_survey(now.used, live);
+            return Ok(false);
+        };
+        let request = Request::anonymous(Command::Compact(Compact { revision, physical: false }));
+        match self.consensus.propose(request).await {
+            Ok(_) => self.log_compaction(revision, now.used, live),
+            // A client, automatic compaction or another member came first.
+            Err(Error::Refused(Refusal::Compacted)) => {}
+            Err(error) => return Err(error),
+        }
+        self.next_survey = self.quota.next_survey(now.used - bytes, live);
+        Ok(true)
+    }
+
+    fn log_compaction(&mut self, revision: i64, used: u64, live: u64) {
+        self.compactions += 1;
+        if self.logged.is_none_or(|at| at.elapsed() >= limits::QUOTA_LOG_INTERVAL) {
+            let (quota, compactions) = (self.quota.0, std::mem::take(&mut self.compactions));
+            tracing::info!(revision, used, live, quota, compactions, "compacted old history near the quota");
+            self.logged = Some(Instant::now());
+        }
+    }
+
+    async fn disarm(&self) -> Result<(), Error> {
+        // The state of a new or deposed leader may be old.
+        self.consensus.barrier().await?;
+        let now = self.situation(0);
+        if !self.consensus.machine().is_settled() || self.quota.step(now, u64::MAX, false) != Step::Disarm {
+            return Ok(());
+        }
+        for alarm in self.consensus.quota_alarms() {
+            self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await?;
+            tracing::info!(
+                member = %alarm.member,
+                used = now.used,
+                "the store has room below its quota again; the alarm NOSPACE is disarmed"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Surveys the history for work queues that would refuse a push. It is apart from the [`Keeper`], so that its pauses
+/// delay no compaction.
+async fn survey_for_clients(consensus: Consensus, quota: Quota) {
+    let (machine, headroom) = (consensus.machine(), &consensus.room().headroom);
+    let mut surveyed = None;
+    loop {
+        headroom.capacity_wanted.notified().await;
+        let (started, figures) = (Instant::now(), machine.figures());
+        if !machine.is_settled() || surveyed == Some((figures.revision, figures.compacted)) {
+            continue;
+        }
+        match machine.survey(Measure::Quota).await {
+            Ok(Some(survey)) => {
+                let bytes = survey.used().saturating_add(quota.room(survey.live()));
+                headroom.set_capacity(survey.revision(), figures.compacted, bytes);
+                surveyed = Some((survey.revision(), figures.compacted));
+            }
+            Ok(None) => {}
+            Err(error) => tracing::debug!(%error, "the history was not surveyed for a client"),
+        }
+        sleep(started.elapsed() * limits::QUOTA_SURVEY_REST).await;
+    }
+}
+
+/// Keeps this member's files near the quota. The engine by itself gives back a file only when half of it is dead.
+/// Also notes for how long a standby stays full in spite of that.
+async fn defragment(consensus: Consensus, quota: Quota) {
+    let machine = consensus.machine();
+    let sizes = || {
+        let files = machine.engine().size_on_disk().ok()?;
+        Some((files, files.saturating_sub(machine.figures().stored_bytes)))
+    };
+    // The part of the files that is not in use, and that the last defragmentation did not give back.
+    let mut overhead = 0;
+    let (duty, mut retry) = (consensus.duty(Task::Defragmentation), None);
+    loop {
+        if retry.is_none() {
+            duty.rests(limits::QUOTA_CHECK_INTERVAL);
+        }
+        sleep(limits::QUOTA_CHECK_INTERVAL).await;
+        consensus.note_standby_excess();
+        if !machine.is_settled() || machine.figures().is_compacting() {
+            continue;
+        }
+        let Some((files, unused)) = sizes() else { continue };
+        overhead = unused.min(overhead);
+        if !quota.should_defragment(files, unused - overhead) {
+            retry = None;
+            continue;
+        }
+        // Repeated attempts must not take the last space from the log.
+        if retry.is_some_and(|at| Instant::now() < at || consensus.room().is_low()) {
+            continue;
+        }
+        duty.begins_step(consensus.slowest_pass());
+        let done = consensus.defragment().await;
+        duty.ended(&done, limits::QUOTA_CHECK_INTERVAL);
+        retry = done.is_err().then(|| Instant::now() + limits::DUTY_RETRY);
+        if let Err(error) = done {
+            tracing::warn!(%error, "the store was not defragmented; this will be retried");
+        } else {
+            tracing::debug!(files, unused, "defragmented the store near the quota");
+            overhead = sizes().map_or(unused, |(_, unused)| unused);
+        }
+    }
+}

@@ -1,0 +1,59 @@
+//! Volume claims that forbid a first bootstrap: the last condition of row 9 (docs/design/start.md). Pure.
+//!
+//! Blank founders prove nothing about the volume of a pod that does not run. It may hold the cluster.
+
+use super::evidence::all_are_fresh;
+use super::recovery::pod_name;
+use crate::env::kubernetes::Claims;
+use crate::membership::values::action::Action;
+use crate::membership::values::answers::Answers;
+use crate::membership::values::disk::Disk;
+use crate::membership::values::facts::Facts;
+use crate::membership::values::text::list;
+
+/// Maximum number of claims that a message names.
+const NAMED: usize = 10;
+
+/// Returns what blank founders do instead of a first bootstrap; `None` if the claims do not stand in their way. `claims` is
+/// `None` while their list is not known.
+pub(in crate::membership) fn objection(
+    disk: &Disk,
+    answers: &Answers,
+    facts: &Facts,
+    claims: Option<&Claims>,
+) -> Option<Action> {
+    let is_swapped = disk.has_identity() && disk.ordinal != facts.ordinal;
+    if facts.requested.is_none() || is_swapped || !disk.is_fresh() || !all_are_fresh(disk, answers, facts) {
+        return None;
+    }
+    let peers = answers.pods.iter().map(|(name, asked)| (asked.ordinal, name));
+    let founders = peers.chain([(facts.ordinal, &facts.name)]);
+    let (_, first) = founders.clone().min()?;
+    let (waiting_for, cure) = match claims {
+        None => ("the list of volume claims".into(), "if this lasts, the log says why the list fails"),
+        Some(claims) => {
+            let is_answered =
+                |claimed: u32| founders.clone().any(|(ordinal, _)| u32::from(ordinal) == claimed);
+            let others: Vec<_> =
+                claims.iter().filter(|(_, of)| !is_answered(**of)).map(|(name, _)| name).collect();
+            let more = match others.len() {
+                0 => return None,
+                1..=NAMED => String::new(),
+                count => format!(" and {} more", count - NAMED),
+            };
+            (
+                format!(
+                    "the pods of the volume claims {}{more}, which may hold a cluster",
+                    list(others.iter().take(NAMED))
+                ),
+                "set replicas and ordinals.start so that these pods run",
+            )
+        }
+    };
+    let hint = format!(
+        "{cure}. To found a new cluster all the same, and delete no claim: `kubectl exec {} -- setstone bootstrap --yes`",
+        pod_name(first)
+    );
+    // The pods of those claims may be running behind the service.
+    Some(Action::Wait { waiting_for, hint: Some(hint), ask_service: true })
+}

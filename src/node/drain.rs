@@ -1,0 +1,84 @@
+//! Lets the clients of a member go, before it stops or is removed (`docs/design/connections.md`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use prometheus_client::metrics::gauge::Gauge;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+use super::Instance;
+use super::health::Health;
+use crate::error::StartError;
+use crate::limits;
+use crate::raft::service::Departure;
+use crate::raft::{Consensus, Gate};
+use crate::watch::Hub;
+
+/// The parts of an instance that a drain concerns.
+pub(super) struct Drain {
+    gate: Gate,
+    hub: Hub,
+    health: Arc<Health>,
+    refusing: CancellationToken,
+    connections: Gauge,
+    embedded_calls: TaskTracker,
+    delay: Duration,
+}
+
+impl Drain {
+    pub(super) fn of(instance: &Instance) -> Self {
+        Self {
+            gate: instance.gate.clone(),
+            hub: instance.hub.clone(),
+            health: instance.health.clone(),
+            refusing: instance.refusing.clone(),
+            connections: instance.metrics.client_connections.clone(),
+            embedded_calls: instance.calls.clone(),
+            delay: instance.config.drain_delay,
+        }
+    }
+
+    /// Closes the client ports, and ends the streams.
+    pub(super) fn refuse(&self) {
+        self.refusing.cancel();
+        // The client port ends the watches of remote clients itself, with a status.
+        self.hub.close();
+    }
+
+    /// Waits until the requests in flight are complete. Without a leader it waits only a little longer than an election
+    /// takes: when all members stop at once, requests that need a leader can never complete.
+    pub(super) async fn finish_requests(&self) {
+        let mut looks = tokio::time::interval(Duration::from_millis(10));
+        let mut led = Instant::now();
+        while (self.connections.get() > 0 || !self.embedded_calls.is_empty())
+            && led.elapsed() < limits::LEADERLESS_AT_STOP
+        {
+            looks.tick().await;
+            if self.gate.consensus().is_none_or(Consensus::leader_is_alive) {
+                led = Instant::now();
+            }
+        }
+    }
+
+    /// Drains the member when its leader is about to remove it. The removal then ends this instance. If it does not,
+    /// returns the error that restarts the member.
+    pub(super) async fn before_removal(self, departure: Departure) -> StartError {
+        let drained = departure.drained.drop_guard();
+        departure.requested.cancelled().await;
+        if !self.refusing.is_cancelled() {
+            tracing::info!("the leader is about to remove this member; closing the client ports");
+            self.health.drain();
+            sleep(self.delay.min(limits::DEPARTURE_DELAY)).await;
+            self.refuse();
+        }
+        let step = self.gate.consensus().map_or(Duration::ZERO, |consensus| consensus.times().election_step);
+        timeout(limits::DEPARTURE_CALLS.max(step * limits::DEPARTURE_STEPS), self.finish_requests())
+            .await
+            .ok();
+        drop(drained);
+        sleep(limits::DEPARTURE_PATIENCE).await;
+        StartError::Disk("the removal of this member was not completed; the next start serves again".into())
+    }
+}

@@ -1,0 +1,30 @@
+//! The callers of a member, and which of them wait for a sick disk or a broken link (`docs/design/isolation.md`).
+
+use crate::dismissal::{Dismissal, Faults};
+
+/// The source of a call.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CallerKind<'a> {
+    /// A task of the member. It decides by openraft's view, so its requests go only to the leader that openraft names.
+    /// Otherwise a deposed leader whose disk hangs would go on directing the cluster, from an old state.
+    Member,
+    /// A client in this process. It has no other member, so it is never dismissed.
+    Embedded,
+    /// A client of the ports.
+    Remote(&'a Dismissal),
+}
+
+impl CallerKind<'_> {
+    /// Returns whether the caller must not send a request to the leader through this member.
+    pub(super) fn is_cut_off(self) -> bool {
+        matches!(self, Self::Remote(dismissal) if dismissal.is_cut_off())
+    }
+
+    /// Waits until the caller must use another member, because of a fault for which `counts` holds.
+    pub(super) async fn dismissed(self, counts: fn(&Faults) -> bool) {
+        match self {
+            Self::Member | Self::Embedded => std::future::pending().await,
+            Self::Remote(dismissal) => dismissal.wait_for(counts).await,
+        }
+    }
+}

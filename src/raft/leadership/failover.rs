@@ -1,0 +1,179 @@
+//! The election that follows at once when the process of the leader has ended (`docs/design/time.md`).
+//!
+//! It is one attempt, before the timeouts. An attempt without a majority changes none of the `timers`, so it delays no
+//! election.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use futures::StreamExt as _;
+use futures::future::OptionFuture;
+use futures::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
+use openraft::raft::{VoteRequest, VoteResponse};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use super::timers::TURN;
+use crate::identity::NodeId;
+use crate::limits;
+use crate::raft::handle::Consensus;
+use crate::raft::peers::evidence::{LeaderFacts, LeaderProcess, Probe, shows_end};
+use crate::raft::peers::majority::is_majority;
+use crate::raft::types::{self, TypeConfig};
+
+/// A voter's answer to a request for its pre-vote. `L` is the end of a log.
+#[derive(Clone, Copy, Debug)]
+enum Ballot<L> {
+    Awaited,
+    Failed,
+    Cast { is_granted: bool, last: L },
+}
+
+/// Returns the number of turns for which a candidate lets other voters go first; `None` if it has no majority.
+///
+/// All voters ask at the same time, and several can get a majority. The longest log goes first, then the lowest id. A
+/// voter that has not answered may have either.
+fn turns_to_wait<L: Ord + Copy>(
+    voters: &[BTreeSet<NodeId>],
+    (mine, my_last): (NodeId, L),
+    ballots: &BTreeMap<NodeId, Ballot<L>>,
+) -> Option<u32> {
+    let grants = |id| id == mine || matches!(ballots.get(&id), Some(Ballot::Cast { is_granted: true, .. }));
+    let ahead = ballots.iter().filter(|(id, ballot)| match ballot {
+        Ballot::Awaited => true,
+        Ballot::Failed => false,
+        Ballot::Cast { last, .. } => (*last, Reverse(**id)) > (my_last, Reverse(mine)),
+    });
+    is_majority(voters, grants).then(|| ahead.count() as u32)
+}
+
+/// Looks for evidence whenever the streams of the leader have ended, and campaigns if there is some.
+pub(in crate::raft) async fn run(consensus: Consensus) {
+    let evidence = &consensus.inner.peer_state.evidence;
+    let mut changes = evidence.subscribe();
+    while changes.changed().await.is_ok() {
+        let Some((leader, has_ended)) = consensus.investigate(&mut changes).await else { continue };
+        evidence.note_suspect(leader, has_ended);
+        if changes.borrow_and_update().ended(leader.term).is_some() {
+            tokio::select! {
+                () = consensus.campaign_early(leader) => {}
+                _ = changes.changed() => changes.mark_changed(),
+            }
+        }
+    }
+}
+
+impl Consensus {
+    /// Probes a leader without streams, until it returns, is replaced or times out. Returns it if it seems to have ended,
+    /// and whether that counts as evidence.
+    async fn investigate(&self, changes: &mut watch::Receiver<LeaderFacts>) -> Option<(LeaderProcess, bool)> {
+        let (peers, mut pause) = (&self.inner.peers, limits::PROBE_PAUSE);
+        loop {
+            let facts = *changes.borrow_and_update();
+            let leader = facts.disconnected(self.witnessed_term()).filter(|_| self.leader_is_alive())?;
+            let probe = peers.probe(leader).await;
+            if probe != Probe::Inconclusive {
+                let earlier = match facts.suspect(Instant::now()).filter(|_| probe == Probe::Refused) {
+                    Some(suspect) if suspect.id == leader.id && suspect.boot < leader.boot => {
+                        Some(Probe::Restarted)
+                    }
+                    Some(suspect) => Some(peers.probe(suspect).await),
+                    None => None,
+                };
+                let is_current = !changes.has_changed().ok()? && self.witnessed_term() == leader.term;
+                return is_current.then(|| (leader, shows_end(probe, earlier)));
+            }
+            // A process closes its sockets one by one, and nothing announces the last.
+            sleep(pause).await;
+            pause = (2 * pause).min(limits::HEARTBEAT);
+        }
+    }
+
+    /// Asks each voter once for its pre-vote, and campaigns in this member's turn if a majority grants one.
+    async fn campaign_early(&self, leader: LeaderProcess) {
+        if self.until_campaign().is_none() || self.shuns_lead() || !self.is_at_floor() {
+            return;
+        }
+        let (liveness, mine, begin) = (&self.inner.liveness, self.id(), Instant::now());
+        let voters = self.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+        let others = voters.iter().flatten().filter(|id| ![mine, leader.id].contains(id));
+        let mut ballots: BTreeMap<_, _> = others.map(|id| (*id, Ballot::Awaited)).collect();
+        let (term, last) = (leader.term.saturating_add(1), self.log().last().map(types::log_id));
+        let ask = |id| async move { (id, self.inner.peers.early_pre_vote(id, term, last).await) };
+        let mut answers: FuturesUnordered<_> = ballots.keys().copied().map(ask).collect();
+        let mut won_at = None;
+        loop {
+            let due = match turns_to_wait(&voters, (mine, last), &ballots) {
+                Some(0) => break,
+                Some(turns) => {
+                    Some(*won_at.get_or_insert_with(Instant::now) + turns * (TURN + liveness.slack()))
+                }
+                None => None,
+            };
+            let (voter, answer) = tokio::select! {
+                Some(answer) = answers.next() => answer,
+                Some(()) = OptionFuture::from(due.map(sleep_until)) => break,
+                else => return,
+            };
+            let cast = answer
+                .map(|answer| Ballot::Cast { is_granted: answer.vote_granted, last: answer.last_log_id });
+            ballots.insert(voter, cast.unwrap_or(Ballot::Failed));
+        }
+        // After the timeout, the voters take their turns in another order.
+        if self.leader_has_ended() && self.leader_is_alive() && !liveness.last_vote.within(begin.elapsed()) {
+            tracing::info!(leader = %leader.id, "the leader's process has ended; this member asks for votes");
+            liveness.last_vote.note();
+            // Fails only when this member stops.
+            let _ = self.raft().trigger().elect(false).await;
+        }
+    }
+
+    /// Returns whether there is evidence of the leader's end, and this member has voted for no successor.
+    fn leader_has_ended(&self) -> bool {
+        self.inner.peer_state.evidence.facts().ended(self.witnessed_term()).is_some()
+    }
+
+    /// Answers a candidate that has evidence. Waits for this member's own, which may come a little later.
+    pub(in crate::raft) async fn answer_early_pre_vote(
+        &self,
+        request: &VoteRequest<TypeConfig>,
+    ) -> VoteResponse<TypeConfig> {
+        let term = request.vote.leader_id.term.saturating_sub(1);
+        let mut changes = self.inner.peer_state.evidence.subscribe();
+        let evidence = changes.wait_for(|facts| facts.ended(term).is_some());
+        let has_evidence = timeout(self.inner.liveness.election_step(), evidence).await.is_ok();
+        let last = self.log().last().map(types::log_id);
+        let grants = has_evidence && self.leader_has_ended() && request.last_log_id >= last;
+        VoteResponse::new(self.raft().server_metrics().borrow_watched().vote, last, grants)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_longest_log_goes_first_and_then_the_lowest_id() {
+        let id = |ordinal| NodeId::new(ordinal, 1);
+        let [shorter, equal, longer] = [6, 7, 8].map(|last| Ballot::Cast { is_granted: last <= 7, last });
+        let unconvinced = Ballot::Cast { is_granted: false, last: 7 };
+        // Member 1 asks 0, 2 and 3. The leader was 4.
+        for (ballots, turns) in [
+            ([shorter, equal, equal], Some(0)),
+            ([Ballot::Failed, equal, equal], Some(0)),
+            ([shorter, equal, unconvinced], Some(0)),
+            ([equal, equal, equal], Some(1)),
+            ([shorter, equal, Ballot::Awaited], Some(1)),
+            ([equal, equal, longer], Some(2)),
+            ([shorter, unconvinced, Ballot::Awaited], None),
+        ] {
+            let ballots = [0, 2, 3].map(id).into_iter().zip(ballots).collect();
+            assert_eq!(
+                turns_to_wait(&[(0..5).map(id).collect()], (id(1), 7), &ballots),
+                turns,
+                "{ballots:?}"
+            );
+        }
+    }
+}

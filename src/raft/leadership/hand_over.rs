@@ -1,0 +1,118 @@
+//! Hand-over of leadership to another voter.
+//!
+//! When openraft's leader asks a voter to take over, it stops its heartbeats and refuses writes until the
+//! next election. So this member asks only a voter that answers and has nearly every entry. If that voter
+//! refuses, it asks the next one at once.
+
+use std::collections::BTreeSet;
+
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::Instant;
+
+use crate::identity::NodeId;
+use crate::limits;
+use crate::raft::handle::Consensus;
+use crate::raft::membership::change::caught_up;
+use crate::raft::peers::leader::wait_for_leader;
+
+/// Hands leadership to another voter whenever this member leads with a sick disk, or in quarantine.
+pub(in crate::raft) async fn while_unfit(consensus: Consensus) {
+    let (mut sickness, mut quarantined) =
+        (consensus.watch_sickness(), consensus.machine().watch_quarantined());
+    let mut wait_until = async |shuns_lead: bool| {
+        while consensus.shuns_lead() != shuns_lead {
+            // `consensus` holds both senders.
+            tokio::select! {
+                _ = sickness.changed() => {}
+                _ = quarantined.changed() => {}
+            }
+        }
+    };
+    let mine = consensus.id();
+    loop {
+        wait_until(true).await;
+        let hand_over = async {
+            while wait_for_leader(consensus.raft(), |leader| leader == Some(mine)).await {
+                let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
+                consensus.hand_over(deadline, |_| true).await;
+                // An attempt can end at once. The pause prevents a busy loop.
+                tokio::time::sleep_until(deadline).await;
+            }
+            // openraft has ended, and the member stops.
+            std::future::pending::<()>().await;
+        };
+        tokio::select! {
+            () = hand_over => {}
+            () = wait_until(false) => {}
+        }
+    }
+}
+
+impl Consensus {
+    /// Hands leadership to the most caught-up voter that `may` accepts, if this member leads. Returns, at the
+    /// deadline at the latest, whether this member no longer leads.
+    ///
+    /// After the first request to a voter, this member cannot continue to lead. So if all voters that `may`
+    /// accepts refuse, it asks the rest as well.
+    pub async fn hand_over(&self, deadline: Instant, may: impl Fn(NodeId) -> bool) -> bool {
+        let (mut refused, mut has_asked) = (BTreeSet::new(), false);
+        let mut refusals = self.inner.peer_state.refusals.subscribe();
+        while self.is_leader() {
+            let asks = |id| !refused.contains(&id) && (may(id) || has_asked);
+            let to = match tokio::time::timeout_at(deadline, self.successor(asks)).await {
+                Ok(Some(to)) => to,
+                Ok(None) if has_asked => {
+                    // All voters have refused. Their reason may pass: an election, or a missing entry.
+                    refused.clear();
+                    tokio::time::sleep(limits::HEARTBEAT).await;
+                    continue;
+                }
+                _ => return !self.is_leader(),
+            };
+            has_asked = true;
+            refusals.mark_unchanged();
+            if self.inner.raft.trigger().transfer_leader(to).await.is_err() {
+                return false;
+            }
+            let once = Instant::now() + self.inner.liveness.timeout(to);
+            let mine = self.id();
+            let moved =
+                wait_for_leader(&self.inner.raft, |leader| leader.is_some_and(|leader| leader != mine));
+            tokio::select! {
+                _ = tokio::time::timeout_at(once.min(deadline), moved) => {}
+                _ = refusals.changed() => {}
+            }
+            refused.insert(to);
+            if Instant::now() >= deadline {
+                return !self.is_leader();
+            }
+        }
+        true
+    }
+
+    /// Returns the most caught-up voter among those that `may` accepts, that answer, and that lack few
+    /// entries. Waits until there is one, because a new leader has no answers yet. `None` if `may` accepts no
+    /// voter, or if this member does not lead.
+    async fn successor(&self, may: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let mut metrics = self.inner.raft.metrics();
+        loop {
+            {
+                let metrics = metrics.borrow_watched();
+                metrics.replication.as_ref()?;
+                let voters = metrics.membership_config.voter_ids();
+                let others = voters.filter(|id| *id != self.id() && may(*id));
+                let others: BTreeSet<_> = others.filter(|id| !self.machine().quarantines(*id)).collect();
+                if others.is_empty() {
+                    return None;
+                }
+                let answering: BTreeSet<_> = self.answering(&metrics).collect();
+                let ready =
+                    caught_up(&metrics).filter(|(id, _)| others.contains(id) && answering.contains(id));
+                if let Some((best, _)) = ready.max_by_key(|(id, last)| (*last, *id)) {
+                    return Some(best);
+                }
+            }
+            metrics.changed().await.ok()?;
+        }
+    }
+}

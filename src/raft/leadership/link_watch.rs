@@ -1,0 +1,100 @@
+//! The task that notices that this member is cut off from its leader. `severance` decides.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::future::OptionFuture;
+use futures::stream::FuturesUnordered;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::{Instant, MissedTickBehavior};
+
+use crate::dismissal::{Dismissal, Link, Severance};
+use crate::identity::NodeId;
+use crate::limits;
+use crate::raft::handle::Consensus;
+use crate::raft::severance::{Check, Judge};
+
+/// Judges this member's link to and from the leader, again and again.
+pub(in crate::raft) async fn run(consensus: &Consensus, dismissal: &Dismissal) {
+    let mut ticks = tokio::time::interval(limits::LINK_CHECK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
+    let (mut judge, mut passed_on) = (Judge::default(), None);
+    let mut catching_up = None;
+    loop {
+        tokio::select! {
+            biased;
+            Some(barrier) = OptionFuture::from(catching_up.as_mut()) => {
+                catching_up = None;
+                if Result::is_ok(&barrier) {
+                    judge = Judge::default();
+                    // An answer that has waited for the link would delay the verdict on the next fault.
+                    consensus.inner.liveness.delays.clear();
+                    publish(dismissal, None);
+                }
+                continue;
+            }
+            Some((voter, spared_at)) = answers.next() => {
+                asked.remove(&voter);
+                passed_on = passed_on.max(spared_at);
+                continue;
+            }
+            _ = ticks.tick() => {}
+        }
+        let check = consensus.check_link(passed_on);
+        if !check.hears_leader {
+            let voters = consensus.other_voters().into_iter().filter(|voter| asked.insert(*voter));
+            answers.extend(voters.map(|voter| async move { (voter, consensus.spared_at(voter).await) }));
+        }
+        let verdict = judge.next(check);
+        publish(dismissal, verdict);
+        catching_up = verdict
+            .is_some_and(|severance| severance.link == Link::Mended)
+            .then(|| catching_up.take().unwrap_or_else(|| Box::pin(consensus.barrier())));
+    }
+}
+
+impl Consensus {
+    /// `passed_on` is the time of the newest statement that spares this member, and has come from a peer.
+    fn check_link(&self, passed_on: Option<Instant>) -> Check {
+        let inner = &self.inner;
+        let slack = inner.liveness.slack();
+        let fresh = inner.liveness.election_max + slack;
+        // The leader sends the next heartbeat only after the answer to this one.
+        let holds_heartbeat = Arc::strong_count(&inner.answering_heartbeat) > 1;
+        let hears_leader = holds_heartbeat || self.leader_is_alive();
+        Check {
+            hears_leader,
+            reaches_leader: self.leader().is_none_or(|leader| !self.is_unanswered_by(leader)),
+            is_spared: inner.peer_state.statement.spares(self.id(), fresh)
+                || (!hears_leader && passed_on.is_some_and(|at| at.elapsed() < fresh)),
+            slack,
+        }
+    }
+
+    fn other_voters(&self) -> Vec<NodeId> {
+        let membership = self.raft().server_metrics().borrow_watched().membership_config.clone();
+        membership.voter_ids().filter(|id| *id != self.id()).collect()
+    }
+
+    /// Asks a voter for its last statement. Returns the earliest time at which it was made, if it spares this member.
+    async fn spared_at(&self, voter: NodeId) -> Option<Instant> {
+        let sent = Instant::now();
+        let statement = self.inner.peers.statement(voter).await?;
+        let made = sent.checked_sub(Duration::from_micros(statement.age_micros))?;
+        statement.spared.contains(&self.id().0).then_some(made)
+    }
+}
+
+fn publish(dismissal: &Dismissal, verdict: Option<Severance>) {
+    match (dismissal.severance(), verdict) {
+        (None, Some(severance)) => tracing::warn!(
+            "{severance}; it sends its clients to the other members. Check the network between the peer ports"
+        ),
+        (Some(_), None) => tracing::info!("this member accepts all calls again"),
+        _ => {}
+    }
+    dismissal.update(|faults| faults.severance = verdict);
+}

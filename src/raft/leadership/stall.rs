@@ -1,0 +1,123 @@
+//! Hand-over by a leader that hears its peers, but commits nothing (`docs/design/time.md`). Its heartbeats would keep the
+//! followers from electing another one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use openraft::LogIdOptionExt as _;
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::time::Instant;
+
+use crate::limits;
+use crate::raft::handle::Consensus;
+use crate::raft::peers::majority::is_majority;
+
+/// Time between two checks.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// The term of a leader, the index of its first entry that is not committed, and how many entries before that one its
+/// peers lack. A peer that the commit needs may still be catching up.
+type Backlog = (u64, u64, u64);
+
+/// For how long the same entry has waited.
+#[derive(Debug, Default)]
+struct Stall {
+    waiting: Option<Backlog>,
+    /// A sum of intervals, so that the time for which this process was suspended does not count.
+    time: Duration,
+}
+
+impl Stall {
+    /// Notes a check, and returns the length of the stall.
+    fn next(&mut self, waiting: Option<Backlog>) -> Duration {
+        let goes_on = waiting.is_some() && waiting == self.waiting;
+        *self = Self { waiting, time: if goes_on { self.time + INTERVAL } else { Duration::ZERO } };
+        self.time
+    }
+}
+
+/// Returns the time that the first message with waiting entries may take to all peers, over a link that they share.
+/// `first` is the size of the first entry, and `all` that of all, in bytes.
+fn time_on_link(first: u64, all: u64, peers: u64) -> Duration {
+    let message = first.max(all.min(limits::APPEND_BYTES as u64));
+    Duration::from_secs(message * peers / limits::NARROW_LINK_BYTES_PER_SECOND)
+}
+
+/// Hands leadership to another voter when this member leads and stalls.
+pub(in crate::raft) async fn hand_over_if_stalled(consensus: Consensus) {
+    let mut stall = Stall::default();
+    while consensus.wait_until_leader().await {
+        // The symptom is that nothing happens.
+        tokio::time::sleep(INTERVAL).await;
+        let waiting = consensus.waiting_entry();
+        let time = stall.next(waiting);
+        if waiting.is_none_or(|(_, index, _)| time < consensus.patience_for(index)) {
+            continue;
+        }
+        tracing::warn!(
+            "this leader hears its peers, but has committed nothing for {} s; its entries may not arrive (a wrong MTU?); \
+             it hands over",
+            time.as_secs()
+        );
+        consensus.hand_over(Instant::now() + limits::HANDOVER_TIMEOUT, |_| true).await;
+        tokio::time::sleep(limits::STALL_PAUSE).await;
+        stall = Stall::default();
+    }
+}
+
+impl Consensus {
+    /// Returns for how long the entry with this index may wait for its commit.
+    fn patience_for(&self, index: u64) -> Duration {
+        let members = self.raft().metrics().borrow_watched().membership_config.nodes().count() as u64;
+        let (all, later) = (self.log().bytes_from(index), self.log().bytes_from(index + 1));
+        let transfer = time_on_link(all.saturating_sub(later), all, members.saturating_sub(1));
+        limits::STALL_TIME + self.inner.liveness.slack() + transfer
+    }
+
+    /// Returns `None` unless this member leads, and an entry waits for its commit. The peers that answer must be a majority,
+    /// because they cannot elect a successor otherwise.
+    fn waiting_entry(&self) -> Option<Backlog> {
+        let metrics = self.raft().metrics();
+        let now = metrics.borrow_watched();
+        let answers = |id| id != self.id() && self.inner.liveness.answers(&now, id);
+        if !is_majority(now.membership_config.get_joint_config(), answers) {
+            return None;
+        }
+        let next = now.local_committed.map_or(0, |id| id.index + 1);
+        let matched = now.replication.iter().flat_map(BTreeMap::values);
+        let lacked = matched.map(|last| next.saturating_sub(last.next_index())).sum();
+        (now.last_log_index >= Some(next)).then_some((now.current_term, next, lacked))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_entry_has_time_for_a_narrow_link() {
+        let of = |first, all| time_on_link(first, all, 4).as_secs();
+        assert_eq!([of(100, 20_000), of(100, 50 << 20), of(1_500_000, 50 << 20)], [0, 8, 12]);
+    }
+
+    #[test]
+    fn a_stall_lasts_while_the_same_entry_of_the_same_term_waits() {
+        let mut stall = Stall::default();
+        let checks = [
+            None,
+            None,
+            Some((1, 7, 5)),
+            Some((1, 7, 5)),
+            Some((1, 7, 5)),
+            Some((1, 7, 4)),
+            Some((1, 8, 4)),
+            Some((2, 8, 4)),
+            None,
+            Some((2, 8, 4)),
+        ];
+        assert_eq!(
+            checks.map(|waiting| stall.next(waiting)),
+            [0, 0, 0, 1, 2, 0, 0, 0, 0, 0].map(|count| count * INTERVAL)
+        );
+    }
+}

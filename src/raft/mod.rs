@@ -1,0 +1,103 @@
+//! Consensus: the only folder that names openraft.
+//!
+//! It knows the state machine, the storage and the connections to peers, but not the API, the membership
+//! rules or the watchers: `node` binds the sink for events.
+//!
+//! The modules from bottom to top. Each one uses only the rows before its own, and each folder's `mod.rs` lists
+//! its files. One exception remains: `types` names the runtime and the state storage of `crate::seams`, which is
+//! `adapters::plain` in the product, because openraft's types are generic over them.
+//!
+//! | Layer | Module | Purpose |
+//! |---|---|---|
+//! | values | `entry_times` | how long a write waits for each stage of its entry |
+//! | | `types`, `codec` | openraft's types; the bytes of log entries |
+//! | | `messages` | the messages between members |
+//! | state | `machine` | the applied state: apply, and local reads |
+//! | | `snapshot` | snapshots on disk and on their way to a peer |
+//! | | `store` | the values that callers exchange with the store |
+//! | | `adapters` | log and state as openraft requires them |
+//! | | `migrations` | a log from below the floor: the entry that raises it, and the writes that no member may apply again |
+//! | core | `peers` | connections and messages to peers |
+//! | | `sickness`, `severance` | whether a member's disk is sick; whether it is cut off from the leader |
+//! | | `compaction_pace` | when compaction pauses for writes |
+//! | | `callers` | which callers wait for a sick disk or a broken link |
+//! | | `space` | whether a write fits on the disk |
+//! | | `proposals` | forwarding and group commit |
+//! | | `lease_timers` | when leases expire |
+//! | | `handle` | [`Consensus`]: a running member, its state and accessors |
+//! | jobs | `floor` | the level below which a member serves no client |
+//! | | `local` | answers from the local state |
+//! | | `linearizable` | linearizable reads |
+//! | | `writes` | writes, and the quota |
+//! | | `leases` | grants, renewals and expiry |
+//! | | `backups` | backups and restores |
+//! | | `maintenance` | a client's requests for a hash or a defragmentation |
+//! | | `reclaiming` | the reserve, and the rounds that give space back |
+//! | | `housekeeping` | periodic tasks for the log and the state |
+//! | | `membership` | changes of the members and of the level |
+//! | | `leadership` | elections and hand-overs |
+//! | | `disk` | opening a disk; its first state, marks, repair and recovery |
+//! | assembly | `member` | builds the parts, and starts the tasks |
+//! | entrances | `gate`, `service` | [`Gate`], the store as `api` and the embedded client call it; messages from peers |
+//!
+//! Each job adds its own methods to [`Consensus`].
+
+pub(crate) mod adapters;
+mod backups;
+mod callers;
+pub mod codec;
+mod compaction_pace;
+mod disk;
+mod entry_times;
+mod floor;
+pub mod gate;
+pub mod handle;
+mod housekeeping;
+mod leadership;
+mod lease_timers;
+mod leases;
+mod linearizable;
+mod local;
+pub mod machine;
+mod maintenance;
+mod member;
+mod membership;
+pub(crate) mod messages;
+mod migrations;
+mod peers;
+mod proposals;
+mod reclaiming;
+pub mod service;
+mod severance;
+mod sickness;
+pub mod snapshot;
+mod space;
+pub mod store;
+#[cfg(test)]
+pub(crate) mod tests;
+pub(crate) mod types;
+mod writes;
+
+pub(crate) use crate::seams::consensus::founding_level;
+pub(crate) use adapters::log_store;
+pub use backups::backup_offline;
+pub(crate) use disk::open::{Damaged, Opening, open};
+pub use disk::open::{OpenError, Opened, Recovered};
+pub use disk::recovery::recovery_entries;
+pub(crate) use disk::seed;
+pub use gate::Gate;
+pub use handle::Consensus;
+pub(crate) use handle::Parts;
+pub(crate) use machine::access;
+pub use membership::change::MembersSeen;
+pub use messages::boots::{self, Sender};
+pub(crate) use migrations::cut_old_writes;
+pub use peers::connections::{Dial, Lane};
+pub use service::Service;
+pub(crate) use space::room::{Need, RoomForCopies, Spare};
+pub(crate) use store::{backup, partial};
+pub use types::{PeerNode, peer_node};
+
+/// Start of a log filter. It silences the module of openraft that logs each refused change of members as an error, although
+/// the caller gets the refusal and plans anew.
+pub const HANDLED_ERRORS: &str = "openraft::raft::api::management=off,";

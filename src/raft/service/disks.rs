@@ -1,0 +1,50 @@
+//! The gRPC service `Disks`, by which a member that suspects its disk asks how those of the others are doing. A member
+//! with a new disk asks for their timers.
+
+use tonic::{Request, Response, Status};
+
+use super::{Service, split_request};
+use crate::identity::NodeId;
+use crate::limits;
+use crate::proto::disks::disks_client::DisksClient;
+use crate::proto::disks::disks_server::{Disks, DisksServer};
+use crate::proto::disks::{ConditionRequest, ConditionResponse, Timers, TimersRequest};
+use crate::raft::handle::Consensus;
+
+impl Service {
+    pub(super) fn disks_server(&self) -> DisksServer<Self> {
+        DisksServer::new(self.clone()).max_decoding_message_size(limits::HELLO_BYTES)
+    }
+}
+
+#[tonic::async_trait]
+impl Disks for Service {
+    async fn condition(
+        &self,
+        request: Request<ConditionRequest>,
+    ) -> Result<Response<ConditionResponse>, Status> {
+        let (speaker, message) = split_request(request);
+        Ok(Response::new(self.admit(&speaker, message.envelope.as_ref())?.condition()))
+    }
+
+    async fn read_timers(&self, request: Request<TimersRequest>) -> Result<Response<Timers>, Status> {
+        let (speaker, message) = split_request(request);
+        let timers = self.admit(&speaker, message.envelope.as_ref())?.inner.offered_timers.lock().clone();
+        Ok(Response::new(timers))
+    }
+}
+
+impl Consensus {
+    /// Sets the timers that peers get.
+    pub(crate) fn offer_timers(&self, timers: Timers) {
+        *self.inner.offered_timers.lock() = timers;
+    }
+
+    /// Returns the timers of a peer; `None` if it does not answer.
+    pub(crate) async fn timers_of(&self, peer: NodeId) -> Option<Timers> {
+        let (channel, envelope) = self.inner.peers.channel(peer).ok()?;
+        let mut client = DisksClient::new(channel).max_decoding_message_size(limits::PROGRESS_FILE_BYTES);
+        let answer = client.read_timers(TimersRequest { envelope: Some(envelope) });
+        Some(tokio::time::timeout(limits::REQUEST_TIMEOUT, answer).await.ok()?.ok()?.into_inner())
+    }
+}

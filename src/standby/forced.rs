@@ -1,0 +1,90 @@
+//! Opens a cluster without closing its source: for a drill, or as a failover.
+
+use super::sides::errors::may_be_lost;
+use super::sides::old::Old;
+use super::sides::progress::Progress;
+use super::sides::target::Target;
+use super::sides::{roles, verdict};
+use crate::error::Error;
+use crate::limits;
+use crate::mvcc::role::{Purpose, RoleChange};
+use crate::proto::standby::RoleState;
+
+/// Opens the cluster far above the revision `used`, the highest one that is known of either side. Returns its revision.
+pub(super) async fn open(
+    to: &mut Target,
+    used: i64,
+    purpose: Purpose,
+    progress: &Progress,
+) -> Result<i64, Error> {
+    let least = used.saturating_add(limits::STANDBY_JUMP);
+    for _ in 0..limits::STANDBY_TURNS {
+        let ours = to.call(roles::read).await?;
+        if !roles::records_purposes(&ours) {
+            progress.tell(match purpose {
+                Purpose::Drill => {
+                    "the cluster is below level 6, so the drill is not recorded: it passes /primary, and the commands \
+                     that end it must run at this cluster"
+                }
+                Purpose::Failover => {
+                    "the cluster is below level 6, so the failover is not recorded: if the old primary returns, close \
+                     it with `setstone standby demote`"
+                }
+            });
+            return open_without_record(to, least).await;
+        }
+        let now = to.change(&ours, RoleChange::ForceFor(purpose, least)).await?;
+        if now.is_primary() {
+            let own =
+                now.promotion.filter(|it| it.revision >= least && roles::purpose(&now) == Some(purpose));
+            return own.map(|it| it.revision).ok_or_else(|| opened_by_another(now.revision));
+        }
+    }
+    Err(Error::Invalid(
+        "the cluster did not open, because another process keeps changing it; try again".into(),
+    ))
+}
+
+async fn open_without_record(to: &Target, least: i64) -> Result<i64, Error> {
+    let revision = to.remote().open_for_writes(-least).await?.header.revision;
+    if revision >= least { Ok(revision) } else { Err(opened_by_another(revision)) }
+}
+
+fn opened_by_another(revision: i64) -> Error {
+    Error::Invalid(format!(
+        "another command has opened the cluster, which is at revision {revision}; `setstone events` shows how"
+    ))
+}
+
+/// Refuses to make test data the primary's, unless the source is lost or closed. Its copier would close it.
+/// Returns why the source counts as gone.
+pub(super) async fn check_source_is_gone(ours: &RoleState, old: Option<&Old>) -> Result<String, Error> {
+    let why = match old {
+        None => "only --from can show that its source is lost".into(),
+        Some(old) => match old.probe().await {
+            Ok((_, theirs)) => {
+                verdict::check_distinct(ours.cluster, theirs.cluster)?;
+                if !theirs.is_writable() || theirs.is_drill() {
+                    return Ok("it is no open primary".into());
+                }
+                "its source still accepts writes".into()
+            }
+            Err(error) if may_be_lost(&error) => return Ok(error.to_string()),
+            // A wrong password or CA must not look like a lost region.
+            Err(error) => format!("its source answers, and may accept writes ({error})"),
+        },
+    };
+    Err(Error::Invalid(format!(
+        "the cluster has the data of a drill, and {why}; nothing was changed. To end the drill, run `setstone standby \
+         demote` and `setstone standby reload` here. For a failover, stop the source first, and name it with --from"
+    )))
+}
+
+/// Makes an open drill a failover. Returns the new state.
+pub(super) async fn keep_drill(to: &mut Target, ours: &RoleState) -> Result<RoleState, Error> {
+    let now = to.change(ours, RoleChange::DrillToFailover).await?;
+    if now.is_primary() && roles::purpose(&now) == Some(Purpose::Failover) {
+        return Ok(now);
+    }
+    Err(Error::Invalid("another command has changed the role of the cluster; see `setstone status`".into()))
+}

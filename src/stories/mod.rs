@@ -1,0 +1,50 @@
+//! Tests of whole members on virtual time. `cluster` runs the members; each other file has the stories of one subject.
+
+mod backups;
+mod cluster;
+mod connections;
+mod copies;
+mod cut_off;
+mod damage;
+mod deadlines;
+mod disks;
+mod failover;
+mod founding;
+mod handles;
+mod hung_disks;
+mod intervals;
+mod lagging;
+mod leases;
+mod levels;
+mod links;
+mod locks;
+mod memory;
+mod overtaken_reads;
+mod ports;
+mod preferred_zones;
+mod problems;
+mod queues;
+mod quorum;
+mod quota;
+#[cfg(feature = "cli")]
+mod regions;
+mod removals;
+mod reserve;
+mod restarts;
+mod restores;
+mod space;
+mod stateful_sets;
+mod strangers;
+#[cfg(feature = "clouds")]
+mod tasks;
+#[cfg(all(feature = "cli", feature = "clouds"))]
+mod thresholds;
+mod tokens;
+mod transfers;
+#[cfg(feature = "clouds")]
+mod uploads;
+mod user_changes;
+mod votes;
+mod watches;
+
+pub(crate) use cluster::Cluster;
