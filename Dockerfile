@@ -5,7 +5,7 @@
 # `docker buildx build --platform linux/amd64,linux/arm64 -t setstone:dev .`
 # It needs BuildKit. docs/installing.md has the time and the memory that it takes.
 # `packages/publish` replaces the stage `build` with the files of the archives.
-FROM --platform=$BUILDPLATFORM rust:1.95 AS build
+FROM --platform=$BUILDPLATFORM rust:1.100 AS build
 ARG TARGETARCH
 # The version that `setstone --version` prints. Without it, that of Cargo.toml.
 ARG SETSTONE_VERSION
@@ -19,7 +19,7 @@ RUN case ${TARGETARCH:-$(dpkg --print-architecture)} in amd64) arch=x86_64 ;; ar
  && install -D -m 644 -t "/files/$TARGETARCH/usr/share/doc/setstone" LICENSE-APACHE LICENSE-MIT \
  && packages/licenses "$arch" "/files/$TARGETARCH/usr/share/doc/setstone/licenses"
 
-FROM --platform=$BUILDPLATFORM rust:1.95 AS system
+FROM --platform=$BUILDPLATFORM rust:1.100 AS system
 # Every user may write to these folders, because a platform may assign the user id.
 RUN mkdir /writable && mkdir -m 1777 /writable/data /writable/tmp
 

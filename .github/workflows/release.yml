@@ -18,7 +18,7 @@ env:
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USER: ${{ vars.REGISTRY_USER }}
   REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
-  RUST_VERSION: 1.95.0
+  RUST_VERSION: 1.100.1
   HELM_VERSION: v3.22.2
 
 jobs:
@@ -54,7 +54,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
           cache: false
       - run: rustup toolchain install "$RUST_VERSION" --profile minimal --component llvm-tools && rustup default "$RUST_VERSION"
       # As root, because the checks install packages and create namespaces.

@@ -98,8 +98,7 @@ fn the_commands_that_end_a_drill_do_nothing_in_the_wrong_region() {
 fn a_drill_becomes_a_failover_only_with_consent() {
     let (east, west) = pair();
     west.must("standby promote --drill --yes");
-    // Nothing listens on this port.
-    let force = "standby promote --force --timeout 1s --from 127.0.0.1:1";
+    let force = format!("standby promote --force --timeout 1s --from {}", crate::free_address());
     assert_fails(&west.run(&force.split(' ').collect::<Vec<_>>()), 2, "it keeps the test data");
     assert_eq!(probe(&west), 503);
     west.must(&format!("{force} --yes"));

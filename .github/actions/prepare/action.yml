@@ -10,7 +10,7 @@ runs:
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
     - uses: actions/setup-go@v5
       with:
-        go-version: "1.26.8"
+        go-version: "1.27.5"
         cache: false
     - uses: mamba-org/setup-micromamba@v2
       with:
@@ -20,8 +20,8 @@ runs:
     - name: Install Rust
       shell: bash
       run: |
-        rustup toolchain install 1.95.0 --profile minimal --component clippy,rustfmt
-        rustup default 1.95.0
+        rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt
+        rustup default 1.100.1
     - name: Update the package lists
       shell: bash
       run: sudo apt-get update -q

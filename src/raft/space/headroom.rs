@@ -76,7 +76,7 @@ impl Headroom {
         used: u64,
     ) -> Option<Reservation<'_>> {
         let add = |reserved: u64| reserved.checked_add(cost).filter(|all| used.saturating_add(*all) < quota);
-        self.reserved.fetch_update(Ordering::AcqRel, Ordering::Acquire, add).ok()?;
+        self.reserved.try_update(Ordering::AcqRel, Ordering::Acquire, add).ok()?;
         Some(Reservation { headroom: self, cost })
     }
 

@@ -262,7 +262,9 @@ endpoints() {
   e endpoint status --cluster --write-out=table | grep -c 'CLIENT\|127\.'
   etcdctl endpoint hashkv --write-out=json 2>&1 | grep -o '"hash":[0-9]*' | sort -u | wc -l
   e endpoint hashkv | sed -E 's/, [0-9]+(, [0-9]+)?$/, HASH/'
-  e endpoint health --endpoints=127.0.0.1:1 --command-timeout=1s
+  # No other test has this cluster's addresses.
+  local closed=${endpoints[0]%:*}:2378
+  e endpoint health --endpoints="$closed" --command-timeout=1s | sed "s/$closed/CLOSED/g"
 }
 
 members() {

@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock, RwLock};
 use sled::{Db, IVec};
 
 use super::{Batch, Engine, EngineError, MemoryEngine, Result};
@@ -77,8 +77,8 @@ pub struct SledEngine {
     turn: Mutex<()>,
     /// Set on close, to end scans in progress.
     is_closed: AtomicBool,
-    /// Held shared by scans, which keep the files open for a long time.
-    scans: RwLock<()>,
+    /// Held shared by scans, which keep the files open for a long time. A visitor may scan too.
+    scans: RecursiveRwLock<()>,
 }
 
 /// An open sled database.
@@ -276,7 +276,7 @@ impl SledEngine {
             copy: Mutex::new(None),
             turn: Mutex::new(()),
             is_closed: AtomicBool::new(false),
-            scans: RwLock::new(()),
+            scans: RecursiveRwLock::new(()),
         })
     }
 
@@ -359,8 +359,7 @@ impl Engine for SledEngine {
             return Ok(());
         }
         let end = if to.is_empty() { Bound::Unbounded } else { Bound::Excluded(to) };
-        // Recursive, because a visitor may scan too.
-        let _scans = self.scans.read_recursive();
+        let _scans = self.scans.read();
         let current = self.current()?;
         let mut pairs = current.database()?.range::<&[u8], _>((Bound::Included(from), end));
         while let Some((key, value)) = guarded(|| pairs.next().transpose())? {
