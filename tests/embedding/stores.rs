@@ -66,7 +66,7 @@ impl Client for Observed {
             let (writes, one_less) = (!txn.is_read_only(), |left: usize| left.checked_sub(1));
             let answer = self.write(self.store.txn(txn)).await?;
             if writes
-                && self.answers_to_lose.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok()
+                && self.answers_to_lose.try_update(Ordering::Relaxed, Ordering::Relaxed, one_less).is_ok()
             {
                 return Err(Error::OutcomeUnknown("the answer is lost".into()));
             }
