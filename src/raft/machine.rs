@@ -451,6 +451,8 @@ impl Machine {
                 self.history.0.commit(batch)?;
                 self.summary.update(&state);
                 self.publish_compacted(&state);
+                // The next step may follow at once, and must not overtake calls that wait.
+                RwLockWriteGuard::unlock_fair(state);
                 Ok(true)
             }
             None => Ok(false),

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::RwLockWriteGuard;
 use tokio::time::Instant;
 
 use super::long_read::LongRead;
@@ -234,7 +235,8 @@ impl Machine {
             self.restores.fetch_add(1, Ordering::AcqRel);
             self.publish_compacted(&state);
         }
-        drop(state);
+        // The next entry may follow at once, and must not overtake readers that wait.
+        RwLockWriteGuard::unlock_fair(state);
         if let Some(metrics) = self.metrics() {
             operations::count(&metrics.store, requests, &applied.replies, leases, left);
             let refused =
