@@ -41,6 +41,9 @@ mod volumes;
 mod world;
 mod zones;
 
+// Only for its features; see Cargo.toml.
+use setstone_test_features as _;
+
 use std::process::ExitCode;
 use std::sync::{Mutex, PoisonError};
 
