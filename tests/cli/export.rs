@@ -1,7 +1,5 @@
 //! `ls`, `export` and `import`, and the long lists of `get`.
 
-use std::io::Read as _;
-
 use serde_json::json;
 
 use super::*;

@@ -112,7 +112,7 @@ async fn spoken(
     roots
         .add(rustls::pki_types::CertificateDer::from_pem_slice(world.authority.pem.as_bytes()).unwrap())
         .unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(setstone_client::internal::tls::provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(versions)
         .unwrap()

@@ -278,7 +278,8 @@ pub(super) fn amazon(
 }
 
 fn google(variables: &Variables, bucket: &str) -> Result<Arc<dyn Store>, String> {
-    let mut builder = GoogleCloudStorageBuilder::new();
+    // As with S3, not every store has the requests for batches.
+    let mut builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
     for (key, value) in settings(variables, "GOOGLE_") {
         if key == Google::BearerToken {
             check_header(key, value)?;
