@@ -50,8 +50,7 @@ pub fn bytes<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
     let has_unit = text.trim().ends_with(char::is_alphabetic);
     let with_unit = || text.trim().parse().ok().filter(|_| has_unit).map(|size: bytesize::ByteSize| size.0);
     let size = number(text).ok().or_else(with_unit);
-    let size =
-        size.ok_or("not a number of bytes; use a value such as 1048576, 64KiB, 1.5MiB or 8GB")?;
+    let size = size.ok_or("not a number of bytes; use a value such as 1048576, 64KiB, 1.5MiB or 8GB")?;
     // The parser saturates.
     T::try_from(size).ok().filter(|_| size < u64::MAX).ok_or_else(|| "too large".into())
 }

@@ -3,11 +3,13 @@
 //! The history is in the order of revisions, so neighbours by name lie in different pages, and each pair of a range
 //! costs the read of a page. A pair at a revision never changes, so no write has to know of this cache.
 //!
-//! The cache exists only while ranges are read. It takes a part of the memory budget that clients leave free, and follows
-//! the live data: otherwise the ranges of a work queue would fill it with deleted pairs.
+//! The cache exists only while ranges are read, in a part of the memory budget that clients leave free. It stays small
+//! until it lacks a pair that it once had. So neither a single list nor the ranges of a work queue make it grow.
 
-use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -25,9 +27,10 @@ const PAIR_BYTES: usize = 224;
 /// Size of a usual pair with [`PAIR_BYTES`]. The cache remembers the revisions of evicted pairs in proportion.
 const USUAL_BYTES: u64 = 2 << 10;
 
-/// Number of steps of ranges after which the cache also takes the neighbours of a pair in its record, while it has room.
-/// They come with the same page, but an occasional range would copy them in vain.
-const BUSY_STEPS: u64 = 64;
+/// A small cache remembers one in this many of the pairs that it takes.
+const SAMPLE_SHARE: u64 = 64;
+/// Number of such pairs after which it forgets them. They stand for more pairs than the largest cache holds.
+const MOST_SAMPLES: usize = 32 << 10;
 
 /// Number of times that the content was replaced, and the revision of a pair in it.
 type Key = (u64, Revision);
@@ -62,16 +65,44 @@ pub(super) struct PairCache(Mutex<Option<InUse>>);
 
 #[derive(Debug)]
 struct InUse {
-    pairs: Arc<Pairs>,
+    shared: Arc<Shared>,
     last_step: Instant,
-    steps: u64,
+}
+
+#[derive(Debug)]
+struct Shared {
+    pairs: Pairs,
+    /// Some of the pairs that were taken, until the cache may grow.
+    samples: Mutex<BTreeSet<Key>>,
+    may_grow: AtomicBool,
+}
+
+impl Shared {
+    /// Notes that a pair is taken. If it was taken before, a larger cache would have had it.
+    fn note_taken(&self, key: Key) {
+        let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        if self.may_grow.load(Ordering::Relaxed) || !hasher.hash_one(key).is_multiple_of(SAMPLE_SHARE) {
+            return;
+        }
+        let mut samples = self.samples.lock();
+        // Two readers may take the same pair at once.
+        let was_evicted = !samples.insert(key) && !self.pairs.contains_key(&key);
+        self.may_grow.fetch_or(was_evicted, Ordering::Relaxed);
+        if was_evicted || samples.len() > MOST_SAMPLES {
+            samples.clear();
+        }
+    }
+
+    fn capacity(&self, budget: &Budget, useful: u64) -> u64 {
+        let may_grow = self.may_grow.load(Ordering::Relaxed);
+        capacity(budget, if may_grow { useful } else { limits::PAIR_CACHE_LEAST_BYTES })
+    }
 }
 
 /// The cache, for one step of a range.
 pub(super) struct CachedPairs {
-    pairs: Arc<Pairs>,
+    shared: Arc<Shared>,
     content: u64,
-    is_busy: bool,
 }
 
 impl PairCache {
@@ -81,12 +112,19 @@ impl PairCache {
         let cache = cache.get_or_insert_with(|| {
             // The store may grow.
             let pairs = (capacity(budget, u64::MAX) / USUAL_BYTES) as usize;
-            let (bytes, hasher) = (capacity(budget, useful), BuildHasherDefault::default());
-            let pairs = Arc::new(Cache::with(pairs, bytes, Size, hasher, DefaultLifecycle::default()));
-            InUse { pairs, last_step: now, steps: 0 }
+            let (bytes, hasher) =
+                (capacity(budget, limits::PAIR_CACHE_LEAST_BYTES), BuildHasherDefault::default());
+            let pairs = Cache::with(pairs, bytes, Size, hasher, DefaultLifecycle::default());
+            let shared = Shared { pairs, samples: Mutex::default(), may_grow: AtomicBool::new(false) };
+            InUse { shared: Arc::new(shared), last_step: now }
         });
-        (cache.last_step, cache.steps) = (now, cache.steps + 1);
-        CachedPairs { pairs: cache.pairs.clone(), content, is_busy: cache.steps > BUSY_STEPS }
+        cache.last_step = now;
+        // Only `trim` shrinks it, because that takes long.
+        let wanted = cache.shared.capacity(budget, useful);
+        if wanted / 2 > cache.shared.pairs.capacity() {
+            cache.shared.pairs.set_capacity(wanted);
+        }
+        CachedPairs { shared: cache.shared.clone(), content }
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -97,37 +135,39 @@ impl PairCache {
     pub(super) fn trim(&self, budget: &Budget, useful: u64) {
         let mut cache = self.0.lock();
         let idle = cache.take_if(|cache| cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE);
-        let in_use = cache.as_ref().map(|cache| cache.pairs.clone());
+        let in_use = cache.as_ref().map(|cache| cache.shared.clone());
         drop(cache);
         if let Some(idle) = idle {
             drop(idle);
             heap::release_free();
         }
-        if let Some(pairs) = in_use {
-            pairs.set_capacity(capacity(budget, useful));
+        if let Some(shared) = in_use {
+            shared.pairs.set_capacity(shared.capacity(budget, useful));
         }
     }
 }
 
 impl RecentPairs for CachedPairs {
     fn get(&self, revision: Revision) -> Option<KeyValue> {
-        self.pairs.get(&(self.content, revision))
+        self.shared.pairs.get(&(self.content, revision))
     }
 
     fn keep(&self, revision: Revision, pair: &KeyValue) {
         if pair.key.len() + pair.value.len() <= limits::CACHED_PAIR_BYTES {
-            let needed = || self.pairs.weight() + Size.weight(&(self.content, revision), pair);
-            Threshold::PairCacheBytes
-                .note_crossed_if(|| self.pairs.len() > 1 && needed() > self.pairs.capacity());
+            let (pairs, place) = (&self.shared.pairs, (self.content, revision));
+            self.shared.note_taken(place);
+            let needed = || pairs.weight() + Size.weight(&place, pair);
+            Threshold::PairCacheBytes.note_crossed_if(|| pairs.len() > 1 && needed() > pairs.capacity());
             // A copy, because the pair keeps its whole record in memory.
             let mut value = Bytes::from([&pair.key[..], &pair.value[..]].concat());
             let key = value.split_to(pair.key.len());
-            self.pairs.insert((self.content, revision), KeyValue { key, value, ..*pair });
+            pairs.insert(place, KeyValue { key, value, ..*pair });
         }
     }
 
     fn wants_neighbours(&self) -> bool {
-        self.is_busy && self.pairs.weight() < self.pairs.capacity() / 2
+        let Shared { pairs, may_grow, .. } = &*self.shared;
+        may_grow.load(Ordering::Relaxed) && pairs.weight() < pairs.capacity() / 2
     }
 }
 
@@ -158,36 +198,57 @@ mod tests {
         }
     }
 
+    /// Reads pairs of 10 kB as ranges do. Returns the size of the cache in MiB, and the number of hits.
+    fn read(cache: &PairCache, useful: u64, revisions: std::ops::Range<i64>) -> (u64, usize) {
+        let (budget, mut hits) = (Budget::new(1 << 30), 0);
+        cache.trim(&budget, useful);
+        for revision in revisions.map(at) {
+            let pairs = cache.of(0, &budget, useful);
+            match pairs.get(revision) {
+                Some(_) => hits += 1,
+                None => pairs.keep(revision, &pair(10_000)),
+            }
+        }
+        (cache.of(0, &budget, useful).shared.pairs.weight() >> 20, hits)
+    }
+
     #[tokio::test]
-    async fn only_a_busy_cache_with_room_wants_neighbours() {
-        let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
-        assert!((0..BUSY_STEPS).all(|_| !cache.of(0, &budget, u64::MAX).wants_neighbours()));
-        let pairs = cache.of(0, &budget, u64::MAX);
-        assert!(pairs.wants_neighbours());
-        (0..20_000).for_each(|main| pairs.keep(at(main), &pair(1_000)));
-        assert!(!pairs.wants_neighbours());
+    async fn pairs_that_are_read_once_leave_the_cache_small() {
+        let (cache, budget) = (PairCache::default(), Budget::new(1 << 30));
+        for first in (0..8_000).step_by(100) {
+            read(&cache, u64::MAX, first..first + 100);
+            // As workers do, which look at the same jobs.
+            assert!(read(&cache, u64::MAX, first..first + 100).0 <= 8);
+        }
+        assert!(!cache.of(0, &budget, u64::MAX).wants_neighbours());
+    }
+
+    #[tokio::test]
+    async fn a_list_that_is_repeated_makes_the_cache_grow_until_it_fits() {
+        let (cache, budget) = (PairCache::default(), Budget::new(1 << 30));
+        let [first, .., last] = [(); 4].map(|()| read(&cache, u64::MAX, 0..4_000));
+        assert!(first.0 <= 8 && last.1 == 4_000, "{first:?}, {last:?}");
+        assert!(cache.of(0, &budget, u64::MAX).wants_neighbours());
+        read(&cache, u64::MAX, 4_000..8_000);
+        assert!(!cache.of(0, &budget, u64::MAX).wants_neighbours());
     }
 
     #[tokio::test]
     async fn the_cache_follows_the_live_data_however_large_the_budget_is() {
-        let (cache, budget, mut store) = (PairCache::default(), Budget::new(1 << 30), Store::default());
-        let filled = |useful: u64, first: i64| {
-            cache.trim(&budget, useful);
-            let pairs = cache.of(0, &budget, useful);
-            (first..first + 4_000).for_each(|main| pairs.keep(at(main), &pair(10_000)));
-            pairs.pairs.weight() >> 20
-        };
-        assert!(filled(useful_bytes(&store.state), 0) <= 8);
+        let (cache, mut store) = (PairCache::default(), Store::default());
+        let filled =
+            |store: &Store| [(); 2].map(|()| read(&cache, useful_bytes(&store.state), 0..4_000))[1].0;
+        assert!(filled(&store) <= 8);
         for key in 0..16 {
             store.put(&key.to_string(), &"v".repeat(1 << 20));
         }
-        assert!((17..=24).contains(&filled(useful_bytes(&store.state), 4_000)));
+        assert!((17..=24).contains(&filled(&store)));
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_cache_gives_way_to_clients_and_ends_when_it_is_idle() {
         let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
-        let bytes = || cache.of(0, &budget, u64::MAX).pairs.weight() as usize;
+        let bytes = || cache.of(0, &budget, u64::MAX).shared.pairs.weight() as usize;
         (0..20_000).for_each(|main| cache.of(0, &budget, u64::MAX).keep(at(main), &pair(1_000)));
         let most = BUDGET / limits::BUDGET_PER_PAIR_CACHE;
         assert!((most / 2..=most).contains(&bytes()), "{}", bytes());

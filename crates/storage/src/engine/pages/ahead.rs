@@ -78,6 +78,12 @@ impl Ahead {
         Ok(frame)
     }
 
+    /// Returns a copy of the frame at `place`, if it was read ahead and is still here. Never waits.
+    pub(super) fn copy_of(&self, place: PageAddress) -> Option<Bytes> {
+        let readers = self.0.try_lock()?;
+        readers.iter().find_map(|reader| reader.bytes.get(reader.find(place)?)).map(Bytes::copy_from_slice)
+    }
+
     /// Notes that the page at `place` is read, and decides how.
     fn next(&self, place: PageAddress) -> Next {
         let mut readers = self.0.lock();

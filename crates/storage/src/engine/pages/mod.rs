@@ -384,8 +384,13 @@ impl Engine for PageStore {
         self.check_open()?;
         // A commit reads pages under this lock, and a writer may wait for it.
         let tree = self.tree.try_read().ok_or_else(super::would_block)?;
-        let Some((_, place)) = tree.floor(end) else { return Ok(None) };
-        let page = self.cache.get(place).ok_or_else(super::would_block)?;
+        let Some((first, place)) = tree.floor(end) else { return Ok(None) };
+        // Gets in the order of the writes look like a scan, whose pages are not cached.
+        let read_ahead = || {
+            let page = checked(&self.directory, first, place, files::content(self.ahead.copy_of(place)?));
+            page.ok().inspect(|page| self.cache.put(place, page))
+        };
+        let page = self.cache.get(place).or_else(read_ahead).ok_or_else(super::would_block)?;
         drop(tree);
         Ok(page.floor(end))
     }

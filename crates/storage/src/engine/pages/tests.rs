@@ -436,3 +436,14 @@ fn a_cached_read_neither_reads_a_page_nor_waits_for_the_tree() {
     let _changing = store.tree.write();
     assert_eq!(cached(), None);
 }
+
+#[test]
+fn keys_that_were_read_in_order_are_cached_reads_afterwards() {
+    let (files, mut model) = (SimulatedFiles::new(1), Model::new());
+    change(&open(&files), &mut model, (0..100).map(|number| (number, Some(200))).collect());
+    let store = open_at(&files, 1).unwrap();
+    for key in (0..100).map(key) {
+        let found = store.floor(Bound::Included(&key)).unwrap();
+        assert_eq!(store.cached_floor(Bound::Included(&key)).ok(), Some(found));
+    }
+}
