@@ -13,8 +13,10 @@ use tokio::time::{MissedTickBehavior, sleep};
 
 use crate::{Delivered, Failure, REPLICAS, Start};
 
-/// Number of senders of each replica, and of its workers.
-const TASKS: u64 = 32;
+/// Number of senders of each replica.
+const SENDERS: u64 = 32;
+/// Number of its workers.
+const WORKERS: u64 = 12;
 /// Shortest time between two events of a sender, which makes 4,000 a second in all. So the number of live request IDs
 /// does not grow with the speed of the machine.
 const PACE: Duration = Duration::from_millis(24);
@@ -45,9 +47,12 @@ pub async fn run(Start { ordinal, peers, directory, events }: Start) -> Result<(
     let store = node.client().keyspace("hooks/");
     let service = Service { queue: Queue::new(store.clone(), "deliveries", TAKE_OVER), store };
     let (has_room, mut tasks) = (watch::Sender::new(true), JoinSet::new());
-    for task in (0..TASKS).map(|task| task + TASKS * u64::from(ordinal)) {
-        tasks.spawn(service.clone().send(task, events, has_room.subscribe()));
-        tasks.spawn(service.clone().work(task));
+    let numbers = |count: u64| (0..count).map(move |task| task + count * u64::from(ordinal));
+    for sender in numbers(SENDERS) {
+        tasks.spawn(service.clone().send(sender, events, has_room.subscribe()));
+    }
+    for worker in numbers(WORKERS) {
+        tasks.spawn(service.clone().work(worker));
     }
     tasks.spawn(service.clone().trim_history());
     tasks.spawn(service.report(has_room));
@@ -120,7 +125,7 @@ impl Service {
                     tx.put_with_shared_ttl(seen, job, REQUEST_ID_TTL);
                 }
             }
-            tx.put_json(next, &(number + TASKS * u64::from(REPLICAS)))?;
+            tx.put_json(next, &(number + SENDERS * u64::from(REPLICAS)))?;
             Ok(true)
         });
         accepted.await

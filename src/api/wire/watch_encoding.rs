@@ -240,16 +240,27 @@ impl Sending {
     }
 }
 
+/// Returns the encoded event, and its previous pair.
+fn parts(outgoing: &Outgoing) -> impl Iterator<Item = &Bytes> {
+    std::iter::once(outgoing.event.encoded()).chain(&outgoing.previous)
+}
+
 /// Encodes events for a response. Small ones share a piece.
 fn encode_events(message: &Message) -> Encoded {
-    let (mut pieces, mut now, mut bytes) = (Vec::new(), BytesMut::new(), 0);
+    // A buffer that grows would copy the events again.
+    let room = |outgoing: &Outgoing| {
+        let copied = parts(outgoing).map(Bytes::len).filter(|length| *length < limits::WATCH_CHUNK_BYTES);
+        1 + prost::length_delimiter_len(outgoing.bytes()) + copied.sum::<usize>()
+    };
+    let mut now = BytesMut::with_capacity(FRAGMENT.len() + message.events.iter().map(room).sum::<usize>());
+    let (mut pieces, mut bytes) = (Vec::new(), 0);
     if message.is_fragment {
         now.put_slice(&FRAGMENT);
     }
     for outgoing in &message.events {
         now.put_u8(EVENTS_TAG);
         encode_varint(outgoing.bytes() as u64, &mut now);
-        for part in [Some(outgoing.event.encoded()), outgoing.previous.as_ref()].into_iter().flatten() {
+        for part in parts(outgoing) {
             if part.len() < limits::WATCH_CHUNK_BYTES {
                 now.put_slice(part);
             } else {

@@ -157,7 +157,7 @@ impl State {
         self.pair_at(history, key, before)
     }
 
-    /// Returns the pair of `key` at a revision whose records are all there.
+    /// Returns the pair of `key` at a revision whose records are all there. It keeps its neighbours in memory.
     pub fn pair_at(
         &self,
         history: &dyn History,
@@ -166,10 +166,7 @@ impl State {
     ) -> Result<Option<KeyValue>, Refusal> {
         let Some(found) = self.index.at(key, revision) else { return Ok(None) };
         match Reader::new(&self.area.of(history)).read(found.modified) {
-            // A slow watcher keeps it for long, and a slice would keep its neighbours in memory.
-            Ok(entry) => {
-                Ok(Some(KeyValue { value: Bytes::copy_from_slice(&entry.value), ..entry.into_kv() }))
-            }
+            Ok(entry) => Ok(Some(entry.into_kv())),
             Err(Refusal::Compacted) => Err(Refusal::Unreadable),
             Err(refusal) => Err(refusal),
         }

@@ -17,6 +17,8 @@ use crate::env::files::Open;
 
 /// Maximum size of a segment. This program never writes a longer one.
 const SEGMENT_MAX_BYTES: u64 = 1 << 30;
+/// Bytes that are read at once.
+const READ_BYTES: usize = 256 << 10;
 
 /// Content of a log.
 #[derive(Debug, Default)]
@@ -99,8 +101,10 @@ pub(crate) fn segment_files(files: &dyn Files, directory: &Path) -> Result<Vec<(
     Ok(found)
 }
 
-/// Reads a whole file.
-pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Vec<u8>, OpenError> {
+/// Reads a whole file. Returns it with the number of bytes up to the last one that is not zero.
+///
+/// Most of a segment is preallocated space. The memory for those zeros is never touched, so it costs nothing.
+pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<(Vec<u8>, u64), OpenError> {
     let io = OpenError::io(path);
     let file = files.open(path, Open::Read).map_err(&io)?;
     let length = file.length().map_err(&io)?;
@@ -111,20 +115,32 @@ pub(super) fn read_file(files: &dyn Files, path: &Path) -> Result<Vec<u8>, OpenE
             format!("the file has {length} bytes, more than any segment"),
         ));
     }
-    let mut bytes = vec![0; length as usize];
-    let count = file.read_at(&mut bytes, 0).map_err(&io)?;
-    bytes.truncate(count);
-    Ok(bytes)
+    let (mut bytes, mut buffer) = (vec![0; length as usize], vec![0; READ_BYTES.min(length as usize)]);
+    let (mut end, mut used) = (0, 0);
+    for place in bytes.chunks_mut(READ_BYTES) {
+        buffer.truncate(place.len());
+        let count = file.read_at(&mut buffer, end as u64).map_err(&io)?;
+        buffer.truncate(count);
+        if let (filled @ 1.., Some(place)) = (used_bytes(&buffer), place.get_mut(..count)) {
+            place.copy_from_slice(&buffer);
+            used = end + filled;
+        }
+        end += count;
+        if count < place.len() {
+            break;
+        }
+    }
+    bytes.truncate(end);
+    Ok((bytes, used as u64))
 }
 
-/// Returns the number of bytes up to the last one that is not zero. Most of a segment is preallocated space,
-/// so whole blocks are compared first.
-pub(super) fn used_bytes(bytes: &[u8]) -> u64 {
+/// Returns the number of bytes up to the last one that is not zero. Compares whole blocks first.
+fn used_bytes(bytes: &[u8]) -> usize {
     const ZEROS: [u8; 4096] = [0; 4096];
     let room: usize =
         bytes.rchunks(ZEROS.len()).take_while(|block| ZEROS.starts_with(block)).map(<[u8]>::len).sum();
     let zeros = bytes.iter().rev().skip(room).take_while(|byte| **byte == 0).count();
-    (bytes.len() - room - zeros) as u64
+    bytes.len() - room - zeros
 }
 
 /// Returns whether nothing was ever written to the log in `directory`: it does not exist, its creation was
@@ -136,12 +152,12 @@ pub fn is_unused(files: &dyn Files, directory: &Path) -> std::io::Result<bool> {
         other => std::io::Error::other(other),
     };
     for (sequence, path) in segment_files(files, directory).map_err(flat)? {
-        let bytes = match read_file(files, &path) {
-            Ok(bytes) => bytes,
+        let (bytes, used) = match read_file(files, &path) {
+            Ok(read) => read,
             Err(OpenError::Io { source, .. }) => return Err(source),
             Err(_) => return Ok(false),
         };
-        if sequence != 1 || used_bytes(&bytes) > HEADER_BYTES {
+        if sequence != 1 || used > HEADER_BYTES {
             return Ok(false);
         }
         match format::decode_header(&bytes) {
@@ -171,8 +187,8 @@ pub fn scan(files: &dyn Files, directory: &Path) -> Result<Scan, OpenError> {
             let missing = segment_path(directory, before.sequence + 1);
             return Err(damage(&missing, 0, "the segment is missing"));
         }
-        let bytes = read_file(files, &path)?;
-        scan.segment(sequence, path, &bytes, sequence == newest)?;
+        let (bytes, used) = read_file(files, &path)?;
+        scan.segment(sequence, path, (&bytes, used), sequence == newest)?;
     }
     scan.check_base(directory)?;
     Ok(scan)
@@ -189,7 +205,13 @@ struct End {
 }
 
 impl Scan {
-    fn segment(&mut self, sequence: u64, path: PathBuf, bytes: &[u8], newest: bool) -> Result<(), OpenError> {
+    fn segment(
+        &mut self,
+        sequence: u64,
+        path: PathBuf,
+        (bytes, used): (&[u8], u64),
+        newest: bool,
+    ) -> Result<(), OpenError> {
         let header = match format::decode_header(bytes) {
             Ok(header) => header,
             Err(BadHeader::Version(found)) => {
@@ -198,7 +220,7 @@ impl Scan {
             Err(BadHeader::Damaged) => {
                 let before = self.segments.last().is_some();
                 // A header is durable before anything else is written to its segment.
-                if newest && before && used_bytes(bytes) <= HEADER_BYTES {
+                if newest && before && used <= HEADER_BYTES {
                     self.unborn = Some(path);
                     return Ok(());
                 }
@@ -216,7 +238,7 @@ impl Scan {
         };
         let end = self.writes(&mut segment, bytes)?;
         segment.used = (end.cut as u64).next_multiple_of(SECTOR);
-        let torn = used_bytes(bytes.get(end.cut..).unwrap_or_default());
+        let torn = used.saturating_sub(end.cut as u64);
         if torn > 0 {
             if !newest {
                 return Err(damage(

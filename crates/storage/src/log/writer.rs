@@ -84,9 +84,8 @@ pub(super) fn create(
     let io = OpenError::io(directory);
     files.create_dir_all(directory).map_err(&io)?;
     for (_, path) in scan::segment_files(files, directory)? {
-        let bytes = scan::read_file(files, &path)?;
-        let used = scan::used_bytes(&bytes) > HEADER_BYTES;
-        if format::decode_header(&bytes) != Err(format::BadHeader::Damaged) || used {
+        let (bytes, used) = scan::read_file(files, &path)?;
+        if format::decode_header(&bytes) != Err(format::BadHeader::Damaged) || used > HEADER_BYTES {
             return Err(OpenError::Exists(directory.to_owned()));
         }
         files.remove_file(&path).map_err(OpenError::io(&path))?;

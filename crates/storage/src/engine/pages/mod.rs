@@ -415,7 +415,7 @@ impl Engine for PageStore {
                 if !is_before_end(key) {
                     return Ok(());
                 }
-                let (key, value) = page::copy(key, value);
+                let (key, value) = page.owned(key, value);
                 if visit(key, value).is_break() {
                     return Ok(());
                 }

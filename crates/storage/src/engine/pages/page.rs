@@ -51,8 +51,7 @@ impl Page {
         self.records().map(|(key, value)| (self.0.slice_ref(key), self.0.slice_ref(value)))
     }
 
-    /// Returns the last record up to `end`. A value that fills most of the page is a slice of it. Others are copies,
-    /// which do not keep the page in memory.
+    /// Returns the last record up to `end`.
     pub(super) fn floor(&self, end: Bound<&[u8]>) -> Option<(Bytes, Bytes)> {
         let is_within = |key: &[u8]| match end {
             Bound::Included(end) => key <= end,
@@ -60,10 +59,16 @@ impl Page {
             Bound::Unbounded => true,
         };
         let (key, value) = self.records().take_while(|(key, _)| is_within(key)).last()?;
+        Some(self.owned(key, value))
+    }
+
+    /// Returns one of its records. A value that fills most of the page is a slice of it. Others are copies, which do not
+    /// keep the page in memory.
+    pub(super) fn owned(&self, key: &[u8], value: &[u8]) -> (Bytes, Bytes) {
         if value.len() > self.0.len() / 2 {
-            return Some((Bytes::copy_from_slice(key), self.0.slice_ref(value)));
+            return (Bytes::copy_from_slice(key), self.0.slice_ref(value));
         }
-        Some(copy(key, value))
+        copy(key, value)
     }
 }
 

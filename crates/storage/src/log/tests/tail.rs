@@ -28,7 +28,7 @@ fn written(payloads: &[Vec<u8>]) -> Written {
     log.append(entries.collect(), ignore());
     world.tasks.run();
     let segment = scan(&world.files, &directory()).unwrap().segments.remove(0);
-    let bytes = scan::read_file(&world.files, &path()).unwrap();
+    let (bytes, _) = scan::read_file(&world.files, &path()).unwrap();
     Written { bytes, last_write: segment.last_write as usize..segment.used as usize }
 }
 
@@ -167,4 +167,19 @@ fn a_scan_changes_nothing_on_a_read_only_volume() {
     world.tasks.run();
     world.files.set_read_only(true);
     assert_eq!(Log::inspect(&world.env, &directory()).unwrap().last, Some(id(1, 0)));
+}
+
+#[test]
+fn a_segment_is_read_whole_wherever_its_zeros_are() {
+    const CHUNK: usize = 256 << 10;
+    for (length, last) in [(0, None), (9, None), (CHUNK, Some(CHUNK - 1)), (3 * CHUNK + 5, Some(2 * CHUNK))] {
+        let (world, mut bytes) = (World::new(1), vec![0; length]);
+        if let Some(last) = last {
+            (bytes[0], bytes[last]) = (1, 2);
+        }
+        world.files.create_dir_all(&directory()).unwrap();
+        world.files.open(&path(), Open::Create).unwrap().write_at(&bytes, 0).unwrap();
+        let used = last.map_or(0, |last| last as u64 + 1);
+        assert!(scan::read_file(&world.files, &path()).unwrap() == (bytes, used), "{length}");
+    }
 }
