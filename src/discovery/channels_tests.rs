@@ -40,7 +40,7 @@ impl Membership for Mirror {
         &self,
         request: Request<peer::DescribeRequest>,
     ) -> Result<Response<peer::DescribeResponse>, Status> {
-        let from = request.remote_addr().map(|address| address.to_string()).unwrap_or_default();
+        let from = request.remote_addr().map_or_default(|address| address.to_string());
         Ok(Response::new(peer::DescribeResponse { pod: from, ..peer::DescribeResponse::default() }))
     }
 

@@ -34,8 +34,8 @@ impl Uploading {
     pub(super) async fn introduce_role(&self, catalog: &mut Catalog) -> Result<(), PlaceError> {
         let Some(own) = self.role_note().await else { return Ok(()) };
         let known = catalog.role_of(own.branch.cluster);
-        let is_new = Some(own) > known
-            && (own.turn, own.role) != known.map(|it| (it.turn, it.role)).unwrap_or_default();
+        let is_new =
+            Some(own) > known && (own.turn, own.role) != known.map_or_default(|it| (it.turn, it.role));
         let discarded = self.discarded().filter(|branch| !catalog.discarded.contains(branch));
         for note in [is_new.then_some(Note::Role(own)), discarded.map(Note::Discarded)].into_iter().flatten()
         {

@@ -356,7 +356,7 @@ impl Health {
     fn gather(&self, start: &StartState) -> Look {
         let mut inner = self.inner.lock();
         let consensus = self.gate.consensus();
-        let position = consensus.map(Consensus::position).unwrap_or_default();
+        let position = consensus.map_or_default(Consensus::position);
         let leader_known = match consensus {
             Some(consensus) => consensus.leader_is_alive(),
             None => start.leader_known,

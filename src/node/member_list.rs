@@ -10,7 +10,7 @@ use crate::raft::store::MemberInfo;
 pub(super) fn correct(member: &mut MemberInfo, own: &Own, directory: Option<&Directory>) {
     let ordinal = member.id.ordinal();
     let present = match directory {
-        None => Some(own.peer_address.clone()).filter(|_| ordinal == own.ordinal),
+        None => (ordinal == own.ordinal).then(|| own.peer_address.clone()),
         Some(Directory::Members { .. }) => None,
         Some(directory) => directory.peer(ordinal).map(|peer| peer.to_string()),
     };

@@ -180,7 +180,7 @@ pub(super) fn reporter(
     status: impl Fn() -> MemberStatus + Send + Sync + 'static,
 ) -> ReportsServer<Reporter> {
     let directory = channels.map(|channels| channels.book().directory());
-    let name = directory.map(|directory| directory.name_of(&directory.own())).unwrap_or_default();
+    let name = directory.map_or_default(|directory| directory.name_of(&directory.own()));
     ReportsServer::new(Reporter { name, status: Arc::new(status) })
 }
 

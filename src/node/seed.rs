@@ -265,7 +265,7 @@ fn role(saved: SavedRole, settings: Seeding) -> (Option<u64>, Option<RoleChange>
 
 /// Opens the content of a backup. Blocks.
 fn open(saved: &Saved, place: &Place, settings: Seeding) -> Result<Opened, String> {
-    let (follows, role) = role(saved.origin.map(|origin| origin.role).unwrap_or_default(), settings);
+    let (follows, role) = role(saved.origin.map_or_default(|origin| origin.role), settings);
     let (revision, content, mode) = if let Some(source) = follows {
         // Otherwise both stores would take writes.
         let content = saved.for_following().map_err(|error| error.to_string())?;

@@ -271,7 +271,7 @@ impl Gate {
 
     /// The ids of the leases in the local state. At the leader, the next to expire is the first.
     pub(crate) fn leases(&self) -> Vec<i64> {
-        self.consensus().map(Consensus::leases).unwrap_or_default()
+        self.consensus().map_or_default(Consensus::leases)
     }
 
     /// The keys that are attached to a lease in the local state, in order.
@@ -332,7 +332,7 @@ impl Gate {
 
     /// The alarms in the local state.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
-        self.machine().map(Machine::alarms).unwrap_or_default()
+        self.machine().map_or_default(Machine::alarms)
     }
 
     /// Returns a lower bound of the live bytes that `--compact-near-quota` can still make room for. With a time, asks
@@ -481,13 +481,13 @@ impl Gate {
 
     /// The origin of an answer, cheap enough for every request.
     pub(crate) fn origin(&self) -> Origin {
-        self.consensus().map(Consensus::origin).unwrap_or_default()
+        self.consensus().map_or_default(Consensus::origin)
     }
 
     /// The ids under which clients know the members; all other methods use node ids. The result says nothing about
     /// the cluster while [`Position::applied_index`] is 0.
     pub(crate) fn member_ids(&self) -> MemberIds {
-        self.machine().map(Machine::member_ids).unwrap_or_default()
+        self.machine().map_or_default(Machine::member_ids)
     }
 
     /// [`Position::is_held_back`], cheap enough for every request.
@@ -499,7 +499,7 @@ impl Gate {
 
     /// The members in the local applied state.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
-        let mut members = self.consensus().map(Consensus::members).unwrap_or_default();
+        let mut members = self.consensus().map_or_default(Consensus::members);
         if let Some(correct) = self.inner.correction.get() {
             members.iter_mut().for_each(correct);
         }
@@ -508,12 +508,12 @@ impl Gate {
 
     /// The latest events in the local applied state; the oldest first.
     pub(crate) fn events(&self) -> Vec<EventInfo> {
-        self.consensus().map(Consensus::events).unwrap_or_default()
+        self.consensus().map_or_default(Consensus::events)
     }
 
     /// The disk space that this member uses.
     pub(crate) fn disk_use(&self) -> DiskUse {
-        self.consensus().map(Consensus::disk_use).unwrap_or_default()
+        self.consensus().map_or_default(Consensus::disk_use)
     }
 
     /// Returns whether callers must authenticate.

@@ -212,8 +212,7 @@ impl Store {
 
     /// Size of the log that is worth the cost of another snapshot like the newest one, in bytes.
     pub(super) fn worth_of_log(&self) -> u64 {
-        let Lengths { all, own } =
-            self.newest.lock().as_ref().map(|(_, lengths)| *lengths).unwrap_or_default();
+        let Lengths { all, own } = self.newest.lock().as_ref().map_or_default(|(_, lengths)| *lengths);
         own.saturating_mul(limits::LOG_PER_PAGE_LIST).min(all)
     }
 

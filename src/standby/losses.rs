@@ -100,7 +100,7 @@ pub(super) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error>
              with `setstone standby demote`".into(),
         ));
     }
-    let ours = Some(to.call(roles::read).await?).filter(|_| kind == Kind::Setstone);
+    let ours = (kind == Kind::Setstone).then_some(to.call(roles::read).await?);
     if let Some(ours) = &ours {
         verdict::check_source(&RoleState { follows: NO_SOURCE, ..ours.clone() }, &theirs)?;
     }

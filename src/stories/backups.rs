@@ -114,7 +114,7 @@ async fn a_volume_without_room_for_a_snapshot_gives_backups_that_delay_compactio
     Kv::delete(&store, "k").await.unwrap();
     store.compact(Compact { revision: patient.header.revision, physical: false }).await.unwrap();
     advance(limits::HOLD_PATIENCE / 2).await;
-    assert!(changes(patient.value).await == Ok(written));
+    assert_eq!(changes(patient.value).await, Ok(written));
     advance(limits::HOLD_PATIENCE).await;
     assert!(cluster.node(0).metrics().store.last_compaction.get() > 0);
     assert_eq!(changes(late).await.err(), Some(crate::client::Refusal::NoSpace.into()));

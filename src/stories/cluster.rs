@@ -157,7 +157,7 @@ impl Cluster {
     /// The same among some of the members.
     pub(crate) async fn leader_among(&self, members: &[usize]) -> usize {
         let leads = |member: &usize| {
-            let status = self.nodes[*member].as_ref().map(|node| node.health().status).unwrap_or_default();
+            let status = self.nodes[*member].as_ref().map_or_default(|node| node.health().status);
             status["disk"]["node"].is_string() && status["consensus"]["leader"] == status["disk"]["node"]
         };
         let only =

@@ -58,7 +58,7 @@ impl Span {
         otlp::Span {
             trace_id: context.trace.to_vec().into(),
             span_id: context.span.to_vec().into(),
-            parent_span_id: context.parent.map(|span| span.to_vec().into()).unwrap_or_default(),
+            parent_span_id: context.parent.map_or_default(|span| span.to_vec().into()),
             name,
             kind: SpanKind::Server.into(),
             start_time_unix_nano: ended_unix_nanos.saturating_sub(took),

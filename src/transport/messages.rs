@@ -159,7 +159,7 @@ mod tests {
         let wire = || body(samples.iter().map(|sample| grpc::encode(sample).to_vec()).collect());
         let share = crate::budget::Budget::new(8 << 20).share();
         let mut first = Messages::with_values(wire(), &share);
-        assert!(first.next::<Sample>().await.unwrap().unwrap().0 == samples[0]);
+        assert_eq!(first.next::<Sample>().await.unwrap().unwrap().0, samples[0]);
         let refused = Messages::with_values(wire(), &share).next_encoded().await.map(drop).unwrap_err();
         assert_eq!(refused.text, grpc::BUSY);
         assert_eq!(first.next::<Sample>().await.unwrap().unwrap().0, samples[1]);

@@ -130,7 +130,7 @@ impl Model {
             }
             Act::Mark(leader) => {
                 world.left.marks -= 1;
-                let lead = world.leads(*leader).map(|lead| lead.matched.clone()).unwrap_or_default();
+                let lead = world.leads(*leader).map_or_default(|lead| lead.matched.clone());
                 world.append(*leader, Said::Marks(lead.into_iter().collect()));
             }
             Act::AddLearner(leader, ordinal, nonce) => world.add_learner(*leader, *ordinal, *nonce),

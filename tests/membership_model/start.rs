@@ -69,7 +69,7 @@ impl World {
         let view = process.part.then(|| View {
             leader: self.leader_heard(at).map(|leader| self.volume(leader).node),
             commit: process.commit,
-            matched: process.lead.as_ref().map(|lead| lead.matched.clone()).unwrap_or_default(),
+            matched: process.lead.as_ref().map_or_default(|lead| lead.matched.clone()),
             size: (self.api && self.leads_alive(at)).then_some(self.size),
         });
         let (boot, random, seen) = (process.boot, process.random, process.seen.clone());
@@ -79,7 +79,7 @@ impl World {
     /// Returns the process's own disk.
     fn own_disk(&self, at: usize) -> Disk {
         let Some(words) = self.words(at) else { return Disk::default() };
-        let at_boot = self.process(at).map(|process| process.at_boot).unwrap_or_default();
+        let at_boot = self.process(at).map_or_default(|process| process.at_boot);
         words.disk(self.ordinal(at), at_boot)
     }
 

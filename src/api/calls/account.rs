@@ -201,7 +201,7 @@ impl Account {
 
     /// Returns the client, for a wait in the queue of a lock or an election.
     pub(in crate::api) fn requester(&self) -> Requester {
-        let user = self.user().map(|user| user.name.clone()).unwrap_or_default();
+        let user = self.user().map_or_default(|user| user.name.clone());
         Requester { share: self.share(), user, address: self.address().into() }
     }
 

@@ -56,7 +56,7 @@ impl Passwords {
             return Err(Failure::new(Code::Unknown, "bcrypt: password length exceeds 72 bytes"));
         }
         let mut salt = [0; 16];
-        for half in salt.chunks_exact_mut(8) {
+        for half in salt.as_chunks_mut::<8>().0 {
             half.copy_from_slice(&self.random.next_u64().to_le_bytes());
         }
         let cost = self.cost;

@@ -30,7 +30,7 @@ impl<'a> Traced<'a> {
                 took: running.since.elapsed(),
                 stages: running.stages(),
                 code: failure.map_or(Code::Ok, |failure| failure.code),
-                failure: failure.map(|failure| failure.text.to_string()).unwrap_or_default(),
+                failure: failure.map_or_default(|failure| failure.text.to_string()),
             };
             tracer.end(context, call);
         });

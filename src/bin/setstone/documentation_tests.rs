@@ -63,7 +63,7 @@ fn clients() -> String {
     let mut table = row(&["Flag", "Variable", "Meaning"]) + "|---|---|---|\n";
     for argument in Cli::command().get_arguments().filter(|arg| arg.is_global_set() && !arg.is_hide_set()) {
         let value = argument.get_value_names().filter(|_| argument.get_action().takes_values());
-        let value = value.map(|names| format!(" {}", names.join(" "))).unwrap_or_default();
+        let value = value.map_or_default(|names| format!(" {}", names.join(" ")));
         let flag = format!("`--{}{value}`", argument.get_long().unwrap());
         let variable = argument.get_env().map(|name| format!("`{}`", name.to_string_lossy()));
         let help = argument.get_help().unwrap().to_string();

@@ -58,7 +58,7 @@ fn every_command_has_examples_or_is_help() {
     for command in Cli::command().get_subcommands() {
         let name = command.get_name();
         if name != "help" && name != "playground" {
-            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            let help = command.get_after_help().map_or_default(ToString::to_string);
             assert!(help.contains("xample"), "{name}");
         }
     }

@@ -76,7 +76,7 @@ pub(in crate::membership) fn description(
             .iter()
             .map(|(id, boot)| peer::Seen { node_id: id.0, boot: boot.number, boot_random: boot.random })
             .collect(),
-        removed: consensus.map(|view| view.removed.iter().map(|id| id.0).collect()).unwrap_or_default(),
+        removed: consensus.map_or_default(|view| view.removed.iter().map(|id| id.0).collect()),
     }
 }
 

@@ -235,7 +235,7 @@ fn words(action: &Action) -> String {
             format!("bootstrap of {} by ordinal {coordinator}", names.join(", "))
         }
         Action::Wait { waiting_for, hint, ask_service } => {
-            let hint = hint.as_ref().map(|hint| format!("; hint: {hint}")).unwrap_or_default();
+            let hint = hint.as_ref().map_or_default(|hint| format!("; hint: {hint}"));
             let service = if *ask_service { "; asks the service" } else { "" };
             format!("wait for {waiting_for}{hint}{service}")
         }

@@ -343,7 +343,7 @@ async fn hello(
     let request = peer::DescribeRequest {
         asked,
         sender: own.name.clone(),
-        sender_address: own.reachable_at.map(|address| address.to_string()).unwrap_or_default(),
+        sender_address: own.reachable_at.map_or_default(|address| address.to_string()),
         description: Some(wire::description(&local.disk(), consensus.as_ref())),
     };
     let mut request = tonic::Request::new(request);

@@ -53,9 +53,9 @@ impl Attempt {
             let peer = asking.peer(&founder.name);
             members.push(Member {
                 node_id,
-                name: described.map(|described| described.member_name.clone()).unwrap_or_default(),
-                peer_address: peer.as_ref().map(ToString::to_string).unwrap_or_default(),
-                client_urls: described.map(|described| described.client_urls.clone()).unwrap_or_default(),
+                name: described.map_or_default(|described| described.member_name.clone()),
+                peer_address: peer.as_ref().map_or_default(ToString::to_string),
+                client_urls: described.map_or_default(|described| described.client_urls.clone()),
             });
             if let (Some(peer), Some(described)) = (peer, described) {
                 others.insert(founder.name.clone(), (peer, described.disk.cluster));

@@ -76,11 +76,7 @@ impl Health {
             survival: self.survival(),
             links,
             broken_links,
-            followers: self
-                .gate
-                .consensus()
-                .map(crate::raft::Consensus::progress_of_voters)
-                .unwrap_or_default(),
+            followers: self.gate.consensus().map_or_default(crate::raft::Consensus::progress_of_voters),
             lagging_voters,
             certificates: self.disk.metrics.certificates.status(self.now()),
             duties: self.supervisor.duties(),
@@ -112,7 +108,7 @@ impl Health {
     fn cluster_status(&self, led: Option<u64>) -> MemberStatus {
         let machine = self.gate.consensus().map(crate::raft::Consensus::machine);
         let (figures, conditions) =
-            machine.map(|machine| (machine.figures(), machine.conditions())).unwrap_or_default();
+            machine.map_or_default(|machine| (machine.figures(), machine.conditions()));
         let folder_note = {
             let inner = self.inner.lock();
             inner.leaderless_since.and(inner.folder_note.clone())
@@ -191,8 +187,7 @@ impl Health {
 
     /// Returns an alarm with the number that its client gave, unless that names a present or former member.
     fn as_raised(&self, alarm: Alarm) -> Alarm {
-        let cluster =
-            self.gate.consensus().map(|consensus| consensus.machine().cluster()).unwrap_or_default();
+        let cluster = self.gate.consensus().map_or_default(|consensus| consensus.machine().cluster());
         match cluster.admissions.get(&alarm.member.ordinal()) {
             Some(newest) if alarm.member <= newest.id => alarm,
             _ => Alarm { member: NodeId(self.gate.member_ids().member(alarm.member)), ..alarm },

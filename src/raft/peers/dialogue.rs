@@ -112,7 +112,7 @@ impl<Q: Question> Dialogues<Q> {
     fn take(&self, peer: NodeId) -> Dialogue<Q> {
         let mut idle = self.0.lock();
         let place = idle.iter().rposition(|(with, _)| *with == peer);
-        place.and_then(|place| idle.remove(place)).map(|(_, dialogue)| dialogue).unwrap_or_default()
+        place.and_then(|place| idle.remove(place)).map_or_default(|(_, dialogue)| dialogue)
     }
 
     /// Ends the streams.

@@ -102,8 +102,8 @@ async fn wait_for_reason(cluster: &Cluster, reason: &str) {
 #[ignore = "slow"]
 async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_version() {
     let mut cluster = Cluster::with(5, setup(FLOOR_LEVEL)).await;
-    for member in 0..4 {
-        cluster.members[member].restart_with(setup(Level::NEWEST)).await;
+    for member in &mut cluster.members[..4] {
+        member.restart_with(setup(Level::NEWEST)).await;
     }
     wait_for_reason(&cluster, "test-4 reads only level 5").await;
     // The leader knows that this member reads the new level.
@@ -131,8 +131,8 @@ fn ends_with_marks_at(leader: &Consensus, index: u64) -> bool {
 #[apply(story!)]
 async fn the_level_rises_although_nothing_is_written_after_the_last_upgrade() {
     let mut cluster = Cluster::with(3, setup(FLOOR_LEVEL)).await;
-    for member in 0..2 {
-        cluster.members[member].restart_with(setup(Level::NEWEST)).await;
+    for member in &mut cluster.members[..2] {
+        member.restart_with(setup(Level::NEWEST)).await;
     }
     wait_for_reason(&cluster, "test-2 reads only level 5").await;
     let leader = cluster.members[cluster.leader().await].consensus.clone();

@@ -324,7 +324,7 @@ impl Consensus {
         let Ok(written) = tokio::time::timeout_at(deadline, outcome(self, answer, expected)).await else {
             return Err(Error::OutcomeUnknown("the deadline passed before the answer came".into()));
         };
-        waiting.answered(written.as_ref().map(|(applied, _)| applied.times).unwrap_or_default());
+        waiting.answered(written.as_ref().map_or_default(|(applied, _)| applied.times));
         written
     }
 

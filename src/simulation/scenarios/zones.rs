@@ -76,7 +76,7 @@ impl Living {
         loop {
             let pod = self.any()?;
             let connection = stage.caller.member(pod.into()).map_err(|error| error.to_string())?;
-            let members = connection.members().await.map(|answer| answer.value).unwrap_or_default();
+            let members = connection.members().await.map_or_default(|answer| answer.value);
             let voters: Vec<u16> =
                 members.iter().filter(|one| !one.is_learner).map(|one| one.id.ordinal()).collect();
             stage.write(pod).await;

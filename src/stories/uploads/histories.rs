@@ -167,5 +167,5 @@ async fn a_restore_to_a_revision_equals_the_store_at_that_revision() {
     let plain = |pairs: &[KeyValue]| {
         pairs.iter().map(|kv| (kv.key.clone(), kv.value.clone(), kv.lease)).collect::<Vec<_>>()
     };
-    assert!(plain(&everything(&store).await.1) == plain(expected));
+    assert_eq!(plain(&everything(&store).await.1), plain(expected));
 }

@@ -44,7 +44,7 @@ fn chosen_tip(lineage: &Lineage<'_>, only: Option<Only>) -> Result<Point, Undeci
             return Ok(*tip);
         }
     }
-    let of = || only.map(|only| format!(" of the cluster {only}")).unwrap_or_default();
+    let of = || only.map_or_default(|only| format!(" of the cluster {only}"));
     tips.first().copied().ok_or_else(|| Undecided::Refused(format!("it has no full backup{}", of())))
 }
 
@@ -98,7 +98,7 @@ fn choose_in(lineage: &Lineage<'_>, tip: Point, wanted: Wanted, now: u64) -> Res
         None => {
             let before = histories.iter().rev().find_map(|history| Some((history, history.backups.last()?)));
             let before = before.map(|(history, backup)| history.path(backup, i64::MAX)).transpose()?;
-            let before = before.map(|path| format!(". {}", path.last_reachable())).unwrap_or_default();
+            let before = before.map_or_default(|path| format!(". {}", path.last_reachable()));
             Err(Undecided::Refused(format!("no full backup precedes the changes of {}{before}", tip.branch)))
         }
     }

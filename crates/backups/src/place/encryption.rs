@@ -112,12 +112,12 @@ impl Places {
 
     /// Returns the public keys, which are empty until the file was read; `None` without a key file.
     pub fn key_names(&self) -> Option<Vec<String>> {
-        self.key_file.as_ref().map(|_| self.in_use().map(|in_use| in_use.keys.names()).unwrap_or_default())
+        self.key_file.as_ref().map(|_| self.in_use().map_or_default(|in_use| in_use.keys.names()))
     }
 
     /// Returns those of [`Places::key_names`] that the file still has. A restore would have only these.
     pub fn key_names_in_file(&self) -> Vec<String> {
-        self.in_use().map(|in_use| in_use.in_file).unwrap_or_default()
+        self.in_use().map_or_default(|in_use| in_use.in_file)
     }
 
     fn in_use(&self) -> Option<InUse> {

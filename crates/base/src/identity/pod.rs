@@ -219,8 +219,9 @@ fn domain_of(resolv_conf: &str, namespace: &str) -> String {
         .lines()
         .filter_map(|line| line.trim().strip_prefix("search"))
         .rfind(|rest| rest.starts_with([' ', '\t']))
-        .map(|rest| rest.split_whitespace().map(|word| word.trim_end_matches('.')).collect::<Vec<_>>())
-        .unwrap_or_default();
+        .map_or_default(|rest| {
+            rest.split_whitespace().map(|word| word.trim_end_matches('.')).collect::<Vec<_>>()
+        });
     let own = format!("{namespace}.svc.");
     words
         .iter()

@@ -111,7 +111,7 @@ fn parts(begin: &'static [u8], name: &str, encoded: &[u8]) -> Vec<(Bytes, Bytes)
 
 /// Writes the present parts, and deletes those of the `before` previous parts that are left over.
 fn replace(begin: &'static [u8], name: &str, before: u16, now: Option<&[u8]>, changes: &mut Changes) {
-    changes.puts.extend(now.map(|encoded| parts(begin, name, encoded)).unwrap_or_default());
+    changes.puts.extend(now.map_or_default(|encoded| parts(begin, name, encoded)));
     let now = now.map_or(0, |encoded| count(encoded.len()));
     changes.deletes.extend((now..before).map(|part| Bytes::from(layout::part_of(begin, part, name))));
 }

@@ -186,7 +186,7 @@ impl Failing {
             Uploads::Restore => "a restore from the folder of backups would not give the newest state",
             Uploads::Retention => "backups are kept as if --backup-keep-for were not set",
         };
-        let after = self.after.map(|revision| format!("after revision {revision}: ")).unwrap_or_default();
+        let after = self.after.map_or_default(|revision| format!("after revision {revision}: "));
         format!("{what}: {after}{}", self.reason)
     }
 }

@@ -206,10 +206,9 @@ fn insert<T>(tree: Tree<T>, new: Box<Node<T>>) -> Box<Node<T>> {
 /// Removes `range`. Returns the remaining tree, and whether `range` was found.
 fn remove<T>(tree: Tree<T>, range: &KeyRange) -> (Tree<T>, bool) {
     let Some(mut node) = tree else { return (None, false) };
-    let removed;
-    match range.compare(&node.range) {
-        Ordering::Less => (node.left, removed) = remove(node.left.take(), range),
-        Ordering::Greater => (node.right, removed) = remove(node.right.take(), range),
+    let side = match range.compare(&node.range) {
+        Ordering::Less => &mut node.left,
+        Ordering::Greater => &mut node.right,
         Ordering::Equal => {
             return (
                 match (node.left.take(), node.right.take()) {
@@ -223,7 +222,9 @@ fn remove<T>(tree: Tree<T>, range: &KeyRange) -> (Tree<T>, bool) {
                 true,
             );
         }
-    }
+    };
+    let (rest, removed) = remove(side.take(), range);
+    *side = rest;
     (Some(balance(node)), removed)
 }
 

@@ -82,7 +82,7 @@ impl Survey {
             return;
         }
         let age = self.revision - revision;
-        let ignored = (i64::BITS - age.leading_zeros()).saturating_sub(AGE_BITS);
+        let ignored = age.cast_unsigned().bit_width().saturating_sub(AGE_BITS);
         *self.freed.entry(self.revision - (age >> ignored << ignored)).or_default() += bytes;
     }
 }

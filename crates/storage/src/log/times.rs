@@ -49,7 +49,7 @@ impl Stopwatch {
 
     pub(super) fn times(&self) -> DiskTimes {
         DiskTimes {
-            pending: self.since.map(|since| since.elapsed()).unwrap_or_default(),
+            pending: self.since.map_or_default(|since| since.elapsed()),
             recent: self.recent,
             is_measured: self.is_measured,
         }

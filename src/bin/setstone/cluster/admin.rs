@@ -207,7 +207,7 @@ async fn send(
     body: String,
     limit: Duration,
 ) -> Result<(u16, String), Failure> {
-    let path = request.uri_ref().map(ToString::to_string).unwrap_or_default();
+    let path = request.uri_ref().map_or_default(ToString::to_string);
     let what = format!("http://{endpoint}{path}");
     let fail = |reason: String| Failure::new(Exit::Failed, format!("{what}: {reason}"));
     match tokio::time::timeout(limit, exchange(endpoint, request, body)).await {

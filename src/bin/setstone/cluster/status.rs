@@ -232,7 +232,7 @@ pub(crate) fn print_problems(problems: &[Problem], check: bool, out: &mut dyn Wr
 
 /// Returns the lines of a problem. Its next step stays one line, because people copy commands from it.
 fn problem_text(Problem { code, severity, member, text, next_step }: &Problem, width: usize) -> String {
-    let member = member.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
+    let member = member.as_ref().map_or_default(|name| format!(" ({name})"));
     let what = text::name(&format!("{} {code}{member}: {text}", severity.name()));
     format!("{}\nNext step: {}", output::wrap(&what, width), text::name(next_step))
 }

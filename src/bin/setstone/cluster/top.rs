@@ -203,11 +203,8 @@ async fn members(remote: &Remote, options: &Options) -> Vec<Member> {
     let new = |name: String, connection| Member { label: text::name(&name), name, connection, last: None };
     if let [only] = remote.connections() {
         // The member's own list needs no quorum.
-        let known = remote
-            .members_with(Consistency::Serializable)
-            .await
-            .map(|answer| answer.value)
-            .unwrap_or_default();
+        let known =
+            remote.members_with(Consistency::Serializable).await.map_or_default(|answer| answer.value);
         let members: Vec<Member> = known
             .into_iter()
             .filter_map(|member| Some(new(member.name, connect(member.client_urls.first()?, options)?)))

@@ -88,7 +88,7 @@ fn print(usage: &UsageResponse, encoding: Encoding, out: &mut dyn Write) -> Resu
             name,
         ]);
     };
-    let total = usage.total.as_ref().map(numbers).unwrap_or_default();
+    let total = usage.total.as_ref().map_or_default(numbers);
     let mut rest = total;
     for row in &usage.rows {
         add(numbers(row), encoding.show(&row.name));

@@ -78,7 +78,7 @@ impl Changes<'_> {
             return;
         }
         let is_oldest = last.is_none();
-        let before = last.map(|Change { values: [value, _], .. }| value.clone()).unwrap_or_default();
+        let before = last.map_or_default(|Change { values: [value, _], .. }| value.clone());
         let value = if self.arguments.diff { pair.value.clone() } else { Bytes::new() };
         let KeyValue { mod_revision: revision, version, lease, .. } = *pair;
         self.kept.push_back(Change {

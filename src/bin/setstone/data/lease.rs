@@ -144,7 +144,7 @@ fn life(id: i64, ttl: i64, granted: i64, keys: Option<&Vec<String>>) -> String {
     if ttl < 0 {
         return format!("lease {} already expired", name(id));
     }
-    let keys = keys.map(|keys| format!(", attached keys([{}])", keys.join(" "))).unwrap_or_default();
+    let keys = keys.map_or_default(|keys| format!(", attached keys([{}])", keys.join(" ")));
     format!("lease {} granted with TTL({granted}s), remaining({ttl}s){keys}", name(id))
 }
 

@@ -177,7 +177,7 @@ pub(crate) fn print(
         }
         return output::print_json(out, &document);
     }
-    let with_lease = granted.map(|lease| format!(" with lease {}", lease::name(lease))).unwrap_or_default();
+    let with_lease = granted.map_or_default(|lease| format!(" with lease {}", lease::name(lease)));
     writeln!(out, "written at revision {}{with_lease}", answer.header.revision)?;
     if let Some(kv) = &answer.value {
         writeln!(out, "before:")?;

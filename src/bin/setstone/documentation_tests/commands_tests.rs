@@ -16,7 +16,7 @@ fn argument(arg: &Arg) -> String {
     let value = arg.get_value_names().filter(|_| takes_values).map(|names| names.join(" "));
     let name: Vec<_> = flags.into_iter().flatten().chain(value).collect();
 
-    let help = arg.get_long_help().or(arg.get_help()).map(ToString::to_string).unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help()).map_or_default(ToString::to_string);
     let mut sentences = vec![help.trim_end_matches('.').replace("\n\n", " ")];
     let choices = arg.get_possible_values().into_iter().filter(|choice| !choice.is_hide_set());
     let choices: Vec<_> = choices.map(|choice| format!("`{}`", choice.get_name())).collect();
@@ -60,7 +60,7 @@ fn section(command: &Command) -> Vec<String> {
         paragraphs.push(format!("| Argument | Meaning |\n|---|---|\n{rows}"));
     }
     let below = command.get_after_long_help().or(command.get_after_help());
-    paragraphs.extend(notes(&below.map(ToString::to_string).unwrap_or_default()));
+    paragraphs.extend(notes(&below.map_or_default(ToString::to_string)));
     let subcommands = command.get_subcommands().filter(|sub| !sub.is_hide_set());
     paragraphs.extend(subcommands.flat_map(section));
     paragraphs

@@ -151,7 +151,7 @@ fn command_first(root: &Command, words: &[OsString]) -> Vec<OsString> {
         let text = word.to_str().unwrap_or_default();
         if text.starts_with('-') {
             let has_value = text.contains('=') || !text.starts_with("--") && text.len() > 2;
-            flag = Some(text).filter(|_| !has_value);
+            flag = (!has_value).then_some(text);
             continue;
         }
         let before = flag.take();

@@ -30,7 +30,7 @@ pub(crate) fn with_groups(root: Command) -> Command {
     for (heading, commands) in groups(&root) {
         lines.push(format!("\n{header}{heading}:{header:#}"));
         for command in commands {
-            let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+            let about = command.get_about().map_or_default(ToString::to_string);
             lines.push(format!(
                 "  {literal}{:<11}{literal:#} {}",
                 command.get_name(),
@@ -119,7 +119,7 @@ mod tests {
         let mut commands = vec![crate::command()];
         while let Some(command) = commands.pop() {
             for text in [command.get_after_help(), command.get_after_long_help()] {
-                let text = text.map(ToString::to_string).unwrap_or_default();
+                let text = text.map_or_default(ToString::to_string);
                 assert_eq!(text, joined(&text));
             }
             commands.extend(command.get_subcommands().cloned());

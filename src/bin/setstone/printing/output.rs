@@ -128,7 +128,7 @@ pub(crate) fn print_fitted(out: &mut dyn Write, table: Table, width: usize) -> i
     if let Some(gap) = [GAP, NARROW_GAP].into_iter().find(fits) {
         return print_with_gap(out, table, gap);
     }
-    let head = table.header().map(cells).unwrap_or_default();
+    let head = table.header().map_or_default(cells);
     let indent = head.iter().map(String::len).max().unwrap_or(0) + usize::from(NARROW_GAP);
     for (place, row) in table.row_iter().enumerate() {
         if place > 0 {
@@ -150,7 +150,7 @@ pub(crate) fn print_wrapped(out: &mut dyn Write, source: &Table, width: usize) -
     let mut columns = source.column_max_content_widths();
     columns.pop();
     let room = width.saturating_sub(width_of(&columns, GAP));
-    let head = source.header().map(cells).unwrap_or_default();
+    let head = source.header().map_or_default(cells);
     let mut wrapped = table(&head.iter().map(String::as_str).collect::<Vec<_>>());
     for mut row in source.row_iter().map(cells) {
         if let Some(text) = row.last_mut() {

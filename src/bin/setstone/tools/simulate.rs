@@ -313,7 +313,7 @@ impl Trial {
                 (found.is_some(), found.or(first))
             }
         };
-        let flaw = flaw.map(|(flaw, _)| format!("`{flaw}`")).unwrap_or_default();
+        let flaw = flaw.map_or_default(|(flaw, _)| format!("`{flaw}`"));
         let verdict = if is_right { "ok" } else { "FAILED" };
         let said = said.unwrap_or_default();
         (is_right, format!("| {flaw} | `{}` | {seed} | {verdict} | {said} |", scenario.name))

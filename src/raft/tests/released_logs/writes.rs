@@ -177,7 +177,7 @@ impl Draw<'_> {
         let (id, term) = (self.lease(), self.mostly(self.term));
         let leases = self.some(2, |draw| {
             let id = draw.lease();
-            let granted = draw.store.state.leases().get(id).map(|lease| lease.granted).unwrap_or_default();
+            let granted = draw.store.state.leases().get(id).map_or_default(|lease| lease.granted);
             (id, Granted { index: draw.mostly(granted.index), ..granted })
         });
         match self.dice.below(10) {

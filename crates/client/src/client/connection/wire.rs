@@ -198,9 +198,5 @@ pub(crate) fn alarm(alarm: &pb::AlarmMember) -> Result<Alarm, Error> {
 /// Converts an event of a watch.
 pub fn watch_event(event: mvccpb::Event) -> WatchEvent {
     let kind = if event.r#type == 0 { EventKind::Put } else { EventKind::Delete };
-    WatchEvent {
-        kind,
-        kv: event.kv.map(key_value).unwrap_or_default(),
-        previous: event.prev_kv.map(key_value),
-    }
+    WatchEvent { kind, kv: event.kv.map_or_default(key_value), previous: event.prev_kv.map(key_value) }
 }

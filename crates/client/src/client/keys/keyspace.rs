@@ -69,7 +69,7 @@ impl fmt::Debug for Keyspace {
 impl Keyspace {
     /// Returns the keys of `store` that start with `prefix`.
     pub fn new(store: impl Client + 'static, prefix: impl AsRef<[u8]>) -> Self {
-        let inherited = (&store as &dyn Any).downcast_ref().map(Self::all_duties).unwrap_or_default();
+        let inherited = (&store as &dyn Any).downcast_ref().map_or_default(Self::all_duties);
         Self { inherited, ..Self::of(Arc::new(store), prefix.as_ref()) }
     }
 

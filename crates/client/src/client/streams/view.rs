@@ -58,7 +58,7 @@ impl<T> State<T> {
         if self.revision > 0 {
             return Ok(&self.values);
         }
-        let cause = self.error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
+        let cause = self.error.as_ref().map_or_default(|error| format!(": {error}"));
         Err(Error::NotServing(format!("the view has not read its values yet{cause}")))
     }
 }

@@ -137,7 +137,7 @@ pub(super) async fn failed(
         let read = part.iter().map(value).fold(always(), Transaction::then);
         for ((ticket, reason), outcome) in part.iter().zip(read.run(store).await?.value.outcomes) {
             let Outcome::Range(mut found) = outcome else { return Err(mismatch()) };
-            jobs.push((*ticket, reason.clone(), found.kvs.pop().map(|pair| pair.value).unwrap_or_default()));
+            jobs.push((*ticket, reason.clone(), found.kvs.pop().map_or_default(|pair| pair.value)));
         }
     }
     Ok(jobs)

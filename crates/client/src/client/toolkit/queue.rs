@@ -260,7 +260,7 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
             return Ok(None);
         }
         let [mut job] = ranges(result)?;
-        Ok(Some(job.pop().map(|pair| pair.value).unwrap_or_default()))
+        Ok(Some(job.pop().map_or_default(|pair| pair.value)))
     }
 }
 

@@ -33,9 +33,7 @@ impl Certificate {
 
     /// Returns the DNS names of the certificate.
     pub fn names(&self) -> Vec<String> {
-        x509::Fields::of(&self.0)
-            .map(|fields| fields.dns_names().map(str::to_owned).collect())
-            .unwrap_or_default()
+        x509::Fields::of(&self.0).map_or_default(|fields| fields.dns_names().map(str::to_owned).collect())
     }
 }
 

@@ -96,12 +96,7 @@ impl Fields {
             subject: signed.subject().clone(),
             signed: Signed::of(der)?,
             // Names that cannot be read match no host.
-            names: signed
-                .get_extension()
-                .ok()
-                .flatten()
-                .map(|(_, SubjectAltName(names))| names)
-                .unwrap_or_default(),
+            names: signed.get_extension().ok().flatten().map_or_default(|(_, SubjectAltName(names))| names),
             key_usage: signed.get_extension()?.map(|(_, value)| value),
             purposes: signed.get_extension()?.map(|(_, value)| value),
             not_before: UnixTime::since_unix_epoch(signed.validity().not_before.to_unix_duration()),

@@ -13,7 +13,7 @@ use super::hash;
 
 /// All keys of up to two letters from `a` to `c`, and some neighbours.
 fn all_keys() -> Vec<Vec<u8>> {
-    let letters = [b'a', b'b', b'c'];
+    let letters = *b"abc";
     let mut keys = vec![vec![0]];
     for one in letters {
         keys.extend([vec![one], vec![one, 0]]);

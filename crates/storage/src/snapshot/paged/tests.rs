@@ -80,7 +80,7 @@ impl Sender {
     }
 
     fn check(&self, to: &Snapshots, received: &SnapshotFile) {
-        assert!(read(to, received).unwrap() == read(&self.snapshots, &self.file).unwrap());
+        assert_eq!(read(to, received).unwrap(), read(&self.snapshots, &self.file).unwrap());
     }
 }
 

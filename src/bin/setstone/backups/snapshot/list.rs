@@ -110,7 +110,7 @@ fn print_list(
             found.name.clone(),
             time(millis),
             output::bytes(i64::try_from(found.bytes).unwrap_or(i64::MAX)),
-            revision.map(|revision| revision.to_string()).unwrap_or_default(),
+            revision.map_or_default(|revision| revision.to_string()),
             forms.of(&found.name).name().into(),
         ]);
     }

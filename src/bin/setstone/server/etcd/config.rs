@@ -26,8 +26,7 @@ pub(super) fn draft(
 ) -> Result<Draft, String> {
     let given = |setting: &Setting| {
         let InEtcd::Flag { name, default } = setting.in_etcd else { return None };
-        let given =
-            |text: &str, source| Some(Given { text: text.to_owned(), source }).filter(|_| !text.is_empty());
+        let given = |text: &str, source| (!text.is_empty()).then(|| Given { text: text.to_owned(), source });
         let of_etcd = values.origin(name).and_then(|origin| given(values.text(name), origin.to_string()));
         of_etcd.or_else(|| of_variable(setting, variables)).or_else(|| given(default, format!("--{name}")))
     };

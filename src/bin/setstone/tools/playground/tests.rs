@@ -26,7 +26,10 @@ fn arguments() {
     assert_eq!((start.replicas, start.data, start.run), (5, Some("d".into()), Some("r".into())));
     assert_eq!(start.pod_management, PodManagement::Parallel);
 
-    assert!((start.dns_cache, start.when_scaled, start.plain) == (Duration::ZERO, WhenScaled::Retain, false));
+    assert_eq!(
+        (start.dns_cache, start.when_scaled, start.plain),
+        (Duration::ZERO, WhenScaled::Retain, false)
+    );
     let start = parse("--parallel --when-scaled delete --dns-cache 30s --plain").unwrap().start;
     assert!(start.parallel && start.plain);
     assert_eq!((start.dns_cache, start.when_scaled), (Duration::from_secs(30), WhenScaled::Delete));
