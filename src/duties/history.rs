@@ -74,8 +74,8 @@ impl HistoryBound {
     /// Returns the size of the history above which writes wait for the next compaction, if it has `history` bytes. It
     /// rises only for changes that are spared, because writers that outrun compaction would raise it in every round.
     pub(super) fn ceiling(&mut self, history: u64) -> u64 {
-        let lowest = self.bytes.saturating_add(self.bytes / 2);
-        let ceiling = history.saturating_add(self.bytes / 2).min(self.ceiling.unwrap_or(u64::MAX));
+        let lowest = self.bytes.saturating_add(self.bytes / 4);
+        let ceiling = history.saturating_add(self.bytes / 4).min(self.ceiling.unwrap_or(u64::MAX));
         *self.ceiling.insert(ceiling.max(lowest))
     }
 
@@ -177,7 +177,7 @@ mod tests {
     fn writers_that_outrun_compaction_do_not_raise_the_ceiling() {
         let mut bound = HistoryBound::new(100, None);
         let ceilings = [1_000, 1_100, 400, 90, 200, 300].map(|history| bound.ceiling(history));
-        assert_eq!(ceilings, [1_050, 1_050, 450, 150, 150, 150]);
+        assert_eq!(ceilings, [1_025, 1_025, 425, 125, 125, 125]);
     }
 
     #[test]

@@ -4,7 +4,6 @@
 use tokio::time::{Instant, sleep, timeout};
 
 use super::history::HistoryBound;
-use crate::env::{heap, run_blocking};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::Measure;
@@ -131,7 +130,7 @@ async fn check_history(consensus: &Consensus, bound: &mut HistoryBound) -> Resul
     Ok(())
 }
 
-/// Waits until the compacted records are removed, and returns their memory to the system.
+/// Waits until the compacted records are removed.
 async fn finish_compaction(consensus: &Consensus) {
     let (machine, deadline) = (consensus.machine(), Instant::now() + limits::QUOTA_WAIT);
     while machine.figures().is_compacting() && Instant::now() < deadline {
@@ -139,8 +138,6 @@ async fn finish_compaction(consensus: &Consensus) {
         machine.resume_compaction();
         sleep(limits::QUOTA_CHECK_PAUSE).await;
     }
-    // Fails only if the member stops.
-    let _ = run_blocking(&**consensus.snapshots().tasks(), heap::release_free).await;
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use super::membership::change::heard_within;
 use super::reclaiming::CompactionRounds;
 use super::snapshot;
 use crate::config::Tuning;
-use crate::env::run_blocking;
+use crate::env::{heap, run_blocking};
 use crate::error::Error;
 use crate::identity::{NodeId, is_same_or_older};
 use crate::limits;
@@ -297,16 +297,19 @@ pub(super) async fn copy_index(consensus: Consensus) {
     }
 }
 
-/// Fits the cache of pairs to the budget, and removes it when it is idle.
+/// Fits the cache of pairs to the budget, and removes it when it is idle. Returns what the indexes free to the system.
 pub(super) async fn trim_cache(consensus: Consensus) {
-    let duty = consensus.duty(Task::Cache);
+    let (duty, mut indexes) = (consensus.duty(Task::Cache), heap::Shrinking::default());
     loop {
         // No event announces that ranges have stopped, and the budget changes with every call.
         tokio::time::sleep(CACHE_INTERVAL).await;
-        let machine = consensus.machine().clone();
+        let (machine, tasks) = (consensus.machine().clone(), &**consensus.snapshots().tasks());
+        // These calls fail only if the member stops.
+        if indexes.has_freed_much(machine.figures().index_bytes) {
+            let _ = run_blocking(tasks, heap::release_free).await;
+        }
         if machine.has_pair_cache() {
-            // Fails only if the member stops.
-            let _ = run_blocking(&**consensus.snapshots().tasks(), move || machine.trim_pair_cache()).await;
+            let _ = run_blocking(tasks, move || machine.trim_pair_cache()).await;
         }
         duty.succeeded(CACHE_INTERVAL);
     }

@@ -99,6 +99,8 @@ impl Machine {
         drop(state);
         self.applied.send_replace(applied);
         self.publish(Published::Jumped(revision));
+        // The former indexes are gone.
+        crate::env::heap::release_free();
         if self.is_damaged() {
             // Only the scrub ends the report of damage, and its next round may be hours away.
             self.suspect_damage();
