@@ -6,10 +6,10 @@
 //! The cache exists only while ranges are read, in a part of the memory budget that clients leave free. It stays small
 //! until it lacks a pair that it once had. So neither a single list nor the ranges of a work queue make it grow.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -72,23 +72,27 @@ struct InUse {
 #[derive(Debug)]
 struct Shared {
     pairs: Pairs,
-    /// Some of the pairs that were taken, until the cache may grow.
-    samples: Mutex<BTreeSet<Key>>,
+    /// Size of all pairs that were taken, in bytes.
+    taken: AtomicU64,
+    /// Some of these pairs, each with `taken` at its time, until the cache may grow.
+    samples: Mutex<BTreeMap<Key, u64>>,
     may_grow: AtomicBool,
 }
 
 impl Shared {
-    /// Notes that a pair is taken. If it was taken before, a larger cache would have had it.
-    fn note_taken(&self, key: Key) {
+    /// Notes that a pair of `bytes` is taken. If it was taken long before, a larger cache would have had it.
+    fn note_taken(&self, key: Key, bytes: u64) {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
+        let now = self.taken.fetch_add(bytes, Ordering::Relaxed);
         if self.may_grow.load(Ordering::Relaxed) || !hasher.hash_one(key).is_multiple_of(SAMPLE_SHARE) {
             return;
         }
         let mut samples = self.samples.lock();
-        // Two readers may take the same pair at once.
-        let was_evicted = !samples.insert(key) && !self.pairs.contains_key(&key);
-        self.may_grow.fetch_or(was_evicted, Ordering::Relaxed);
-        if was_evicted || samples.len() > MOST_SAMPLES {
+        // A full cache drops new pairs soon, and keeps them only when they return. That is no lack of room.
+        let is_old = |before: u64| now.saturating_sub(before) >= self.pairs.capacity() / 4;
+        let lacks_room = samples.insert(key, now).is_some_and(is_old);
+        self.may_grow.fetch_or(lacks_room, Ordering::Relaxed);
+        if lacks_room || samples.len() > MOST_SAMPLES {
             samples.clear();
         }
     }
@@ -115,7 +119,12 @@ impl PairCache {
             let (bytes, hasher) =
                 (capacity(budget, limits::PAIR_CACHE_LEAST_BYTES), BuildHasherDefault::default());
             let pairs = Cache::with(pairs, bytes, Size, hasher, DefaultLifecycle::default());
-            let shared = Shared { pairs, samples: Mutex::default(), may_grow: AtomicBool::new(false) };
+            let shared = Shared {
+                pairs,
+                taken: AtomicU64::new(0),
+                samples: Mutex::default(),
+                may_grow: AtomicBool::new(false),
+            };
             InUse { shared: Arc::new(shared), last_step: now }
         });
         cache.last_step = now;
@@ -155,7 +164,7 @@ impl RecentPairs for CachedPairs {
     fn keep(&self, revision: Revision, pair: &KeyValue) {
         if pair.key.len() + pair.value.len() <= limits::CACHED_PAIR_BYTES {
             let (pairs, place) = (&self.shared.pairs, (self.content, revision));
-            self.shared.note_taken(place);
+            self.shared.note_taken(place, Size.weight(&place, pair));
             let needed = || pairs.weight() + Size.weight(&place, pair);
             Threshold::PairCacheBytes.note_crossed_if(|| pairs.len() > 1 && needed() > pairs.capacity());
             // A copy, because the pair keeps its whole record in memory.
