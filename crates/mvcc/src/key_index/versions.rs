@@ -8,6 +8,9 @@
 mod copied;
 mod memory;
 
+use smallvec::SmallVec;
+use thin_vec::ThinVec;
+
 use super::block::Counted;
 use crate::Revision;
 use crate::limits::Threshold;
@@ -53,7 +56,8 @@ struct Generation {
     create: i64,
     /// Version of the first revision that compaction has kept.
     first_version: i64,
-    revisions: Vec<Slot>,
+    /// Two lie in place, so a key that was created and deleted needs one allocation.
+    revisions: SmallVec<Slot, 2>,
 }
 
 impl Generation {
@@ -100,7 +104,7 @@ impl Generation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Generations {
     /// Earlier generations. Each ends with a tombstone.
-    older: Vec<Generation>,
+    older: ThinVec<Generation>,
     current: Generation,
 }
 
@@ -135,7 +139,7 @@ impl Versions {
     pub(crate) fn live(modified: Revision, size: usize, create: i64, version: i64) -> Self {
         let slot = Slot::new(modified, size);
         Self::once(slot, create, version).unwrap_or_else(|| {
-            Self::many(false, Generation { create, first_version: version, revisions: vec![slot] })
+            Self::many(false, Generation { create, first_version: version, revisions: [slot].into() })
         })
     }
 
@@ -149,11 +153,11 @@ impl Versions {
 
     /// Returns the versions of a key of which only the deletion is known.
     pub(crate) fn deleted(at: Revision) -> Self {
-        Self::many(true, Generation { create: 0, first_version: 0, revisions: vec![Slot::new(at, 0)] })
+        Self::many(true, Generation { create: 0, first_version: 0, revisions: [Slot::new(at, 0)].into() })
     }
 
     fn many(ended: bool, current: Generation) -> Self {
-        Self::Many { ended, generations: Box::new(Generations { older: Vec::new(), current }) }
+        Self::Many { ended, generations: Box::new(Generations { older: ThinVec::new(), current }) }
     }
 
     /// Returns whether the key exists now.
@@ -257,13 +261,13 @@ impl Versions {
         match self {
             Self::Once { main, sub, size } => {
                 let create = *main;
-                let revisions = vec![Slot::of_once(create, *sub, *size), slot];
+                let revisions = [Slot::of_once(create, *sub, *size), slot].into();
                 *self = Self::many(false, Generation { create, first_version: 1, revisions });
                 (create, 2)
             }
             Self::Many { ended, generations } if *ended => {
                 let create = revision.main;
-                let new = Generation { create, first_version: 1, revisions: vec![slot] };
+                let new = Generation { create, first_version: 1, revisions: [slot].into() };
                 let old = std::mem::replace(&mut generations.current, new);
                 generations.older.push(old);
                 *ended = false;
@@ -353,6 +357,15 @@ mod tests {
     #[test]
     fn a_key_that_was_written_once_takes_two_words() {
         assert_eq!((size_of::<Versions>(), size_of::<Slot>()), (16, 16));
+    }
+
+    #[test]
+    fn a_key_that_was_created_and_deleted_takes_one_small_allocation() {
+        let mut versions = Versions::live(Revision::new(2, 0), 9, 2, 1);
+        versions.delete(Revision::new(3, 0));
+        let Versions::Many { generations, .. } = versions else { panic!("{versions:?}") };
+        assert!(!generations.current.revisions.spilled() && generations.older.capacity() == 0);
+        assert_eq!(size_of_val(&*generations), 64);
     }
 
     #[test]

@@ -7,6 +7,9 @@
 use bytes::BytesMut;
 use prost::encoding::encode_varint;
 
+use smallvec::SmallVec;
+use thin_vec::ThinVec;
+
 use super::{Generation, Generations, Slot, Versions};
 use crate::records::record::take_varint;
 
@@ -57,12 +60,12 @@ impl Versions {
             let slot = slot(rest)?;
             return Self::once(slot, slot.main, 1).filter(|_| rest.is_empty());
         }
-        let mut older = Vec::new();
+        let mut older = ThinVec::new();
         while !rest.is_empty() {
             let (create, first_version) = (number(rest)?, number(rest)?);
             let count = take_varint(rest).ok()?;
             // Spare capacity would make the index far larger after a start than it was before.
-            let mut revisions = Vec::with_capacity(rest.len().min(count as usize));
+            let mut revisions = SmallVec::with_capacity(rest.len().min(count as usize));
             for _ in 0..count {
                 revisions.push(slot(rest)?);
             }

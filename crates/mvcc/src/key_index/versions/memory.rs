@@ -1,5 +1,6 @@
 //! An estimate of the memory that the key index takes, in bytes. It depends only on keys and revisions, so all members get
-//! the same. The sizes include the allocator's headers, and the usual spare capacity of blocks and vectors.
+//! the same. The sizes include the allocator's headers, the usual spare capacity of blocks and vectors, and the gaps that
+//! compaction leaves in the heap.
 
 use super::{Generation, Versions};
 use crate::Revision;
