@@ -49,7 +49,7 @@ pub(super) struct Writer {
     entries: Vec<Staged>,
     dones: Vec<Done>,
     operations: Vec<(Operation, Done)>,
-    /// The last durable purge, for the [`Remover`].
+    /// The last durable purge, for the [`Remover`]. It is sent again with each new segment.
     purged: watch::Sender<Option<LogId>>,
     finished: bool,
 }
@@ -252,7 +252,7 @@ impl Writer {
 
     fn write_all(&mut self, committed: Option<LogId>, closing: bool) -> Result<(), Failure> {
         let mut operations = std::mem::take(&mut self.operations);
-        let mut written = Ok(());
+        let (mut written, segment) = (Ok(()), self.sequence);
         for (operation, done) in operations.drain(..) {
             if written.is_ok() {
                 written = self.stage(operation);
@@ -269,8 +269,9 @@ impl Writer {
             self.staged.committed = committed;
         }
         self.flush()?;
-        let durable = self.staged.purged;
-        self.purged.send_if_modified(|purged| std::mem::replace(purged, durable) != durable);
+        // Probes and votes fill segments too, and no purge follows them.
+        let (durable, has_rolled) = (self.staged.purged, self.sequence != segment);
+        self.purged.send_if_modified(|purged| std::mem::replace(purged, durable) != durable || has_rolled);
         Ok(())
     }
 

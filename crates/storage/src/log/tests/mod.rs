@@ -331,6 +331,28 @@ fn appends_do_not_wait_for_the_removal_of_segments() {
 }
 
 #[test]
+fn probes_of_a_purged_log_leave_no_segments_behind() {
+    let world = World::new(1);
+    let (log, _) = created(&world);
+    let vote = Vote { term: 1, node: Some(7), committed: true };
+    Call::Vote(vote).make(&log, ignore());
+    log.append(vec![entry(1, 0, 500)], ignore());
+    Call::Committed(id(1, 0)).make(&log, ignore());
+    log.purge(id(1, 0), ignore());
+    let mut seen = std::collections::BTreeSet::new();
+    while seen.len() < 5 {
+        log.probe();
+        world.tasks.run();
+        let segments = world.files.list(&directory()).unwrap();
+        assert_eq!(segments.len(), 1, "{segments:?}");
+        seen.extend(segments);
+    }
+    let (_, recovered) = crashed(&world, Crash::LoseAll).unwrap();
+    let only = Some(id(1, 0));
+    assert_eq!((recovered.vote, recovered.committed, recovered.purged), (Some(vote), only, only));
+}
+
+#[test]
 fn a_purge_removes_whole_segments_and_may_go_beyond_the_end() {
     let world = World::new(1);
     let (log, _) = created(&world);
