@@ -27,8 +27,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// It has one round of the engine, two segments of the log, and a quarter of one for the batches on their way. The
 /// reserve of a small volume, and that for a file of unusual size, take only what the room for a copy of the `store` leaves.
 fn reserve_size(cost: RoundCost, segment: u64, store: u64, space: Space, present: u64) -> u64 {
-    let with_file =
-        |file: u64| (file + cost.lists + 2 * segment + segment / 4).next_multiple_of(segment.div_ceil(8));
+    let beside_file = cost.lists + cost.slack + 2 * segment + segment / 4;
+    let with_file = |file: u64| (file + beside_file).next_multiple_of(segment.div_ceil(8));
     let usual = with_file(cost.file.min(limits::PAGE_FILE_BYTES)).min(space.total / 4);
     let surplus = space.free.saturating_sub(store + limits::DISK_RESERVE_BYTES + 2 * segment);
     with_file(cost.file).min(usual.max(surplus).max(present))
@@ -221,7 +221,7 @@ mod tests {
             ([2_000, 48, 2_000, 8_000, 2_084, 2_084], 2_084),
             ([32, 48, 2_000, 8_000, 2_084, 2_084], 116),
         ] {
-            let cost = RoundCost { file: file << 20, lists: lists << 20, buffered: 0 };
+            let cost = RoundCost { file: file << 20, lists: lists << 20, ..RoundCost::default() };
             let space = Space { total: total << 20, free: free << 20 };
             assert_eq!(reserve_size(cost, 16 << 20, store << 20, space, present << 20) >> 20, expected);
         }

@@ -8,10 +8,10 @@ use tokio::time::timeout;
 
 use super::Cluster;
 use crate::Error;
-use crate::client::{Client, Compact, Kv, Put, Refusal, Txn, TxnOp};
+use crate::client::{Access, Client, Compact, Kv, Permission, Put, Refusal, Txn, TxnOp};
 use crate::env::Files as _;
 use crate::env::simulated::noise;
-use crate::limits::DISK_LOOK_INTERVAL;
+use crate::limits::{DISK_LOOK_INTERVAL, ROLE_BYTES};
 use crate::storage::reserve::RESERVE_FILE;
 use crate::world::{MOMENT, advance, apply, story, wait_for};
 
@@ -115,6 +115,30 @@ async fn a_member_starts_and_gives_a_backup_and_ends_the_alarm_without_free_spac
 }
 
 #[apply(story!)]
+async fn dead_space_in_the_small_state_does_not_stop_a_round() {
+    let cluster = start(1).await;
+    // The reserve takes at most a quarter of the volume, which is less than the dead space.
+    cluster.hosts[0].files.set_size(12 << 20);
+    cluster.hosts[0].files.set_free(40 << 20);
+    let (store, consensus) = (cluster.node(0).client(), cluster.node(0).gate().consensus().cloned().unwrap());
+    for round in 0..(4 << 20) / ROLE_BYTES as u64 {
+        let large =
+            Permission { access: Access::ReadWrite, key: noise(round, ROLE_BYTES), range_end: "".into() };
+        store.role_add("large").await.unwrap();
+        store.role_grant_permission("large", large).await.unwrap();
+        consensus.machine().engine().flush().unwrap();
+        store.role_delete("large").await.unwrap();
+    }
+    write(&cluster, 3_200, 12, 1_000).await;
+    fill_volumes(&cluster).await;
+    until("the alarm", async || (Kv::put(&store, "more", "v").await == Err(NO_SPACE)).then_some(())).await;
+    assert_eq!(Kv::delete_prefix(&store, "k").await, Ok(3_200));
+    compact(&cluster).await;
+    until("a write", async || Kv::put(&store, "more", "v").await.ok()).await;
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 #[ignore = "slow"]
 async fn deletes_leave_compaction_its_part_of_the_reserve() {
     let cluster = start(1).await;
@@ -151,6 +175,8 @@ async fn a_leader_without_any_space_hands_over_and_returns_with_the_space() {
     cluster.leader_among(&others).await;
     wait_for("an unready member", || (!cluster.node(full).health().ready).then_some(())).await;
     advance(Duration::from_secs(5)).await;
+    let refused = Kv::put(&cluster.connection(full), "refused", "").await.unwrap_err();
+    assert!(!refused.is_outcome_unknown(), "a client must be free to try another member: {refused}");
     assert_none_has_failed(&cluster).await;
     cluster.hosts[full].files.set_free(1 << 30);
     cluster.serves(full).await;

@@ -9,6 +9,7 @@
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ pub struct DividedEngine {
     small: Arc<dyn Engine>,
     /// Digest of the small state. Held by each commit.
     digest: Mutex<Sum>,
+    /// Size of the items of the small state in a snapshot, in bytes.
+    small_bytes: AtomicU64,
     /// Makes room for the commits of the small state, if its engine cannot repeat a write.
     reserve: Option<Reserve>,
 }
@@ -56,6 +59,11 @@ impl Sum {
     }
 }
 
+/// Returns the size of an item in a snapshot, in bytes, with the lengths of its key and value.
+fn listed_bytes(key: &[u8], value: &[u8]) -> u64 {
+    (key.len() + value.len() + 2 * size_of::<u32>()) as u64
+}
+
 impl DividedEngine {
     /// Joins the pages in `directory` and an engine for the small state. `cache_bytes` is the size of the cache of
     /// pages.
@@ -79,19 +87,22 @@ impl DividedEngine {
             commit = last.try_get_u64_le().map_err(|_| EngineError::PartialCommit)?;
             expected = Sum(last.try_get_u128_le().map_err(|_| EngineError::PartialCommit)?);
         }
+        let mut small_bytes = 0;
         small.scan(SMALL_STATE, b"", &mut |key, value| {
             digest.add(&key, &value);
+            small_bytes += listed_bytes(&key, &value);
             ControlFlow::Continue(())
         })?;
         if digest != expected {
             return Err(EngineError::PartialCommit);
         }
-        Ok(Self { records: open(commit)?, small, digest: Mutex::new(digest), reserve: None })
+        let parts = Self::of_parts(open(commit)?, small);
+        Ok(Self { digest: Mutex::new(digest), small_bytes: small_bytes.into(), ..parts })
     }
 
     /// Joins two parts that are only read.
     pub(super) fn of_parts(records: PageStore, small: Arc<dyn Engine>) -> Self {
-        Self { records, small, digest: Mutex::default(), reserve: None }
+        Self { records, small, digest: Mutex::default(), small_bytes: AtomicU64::new(0), reserve: None }
     }
 
     /// Makes each commit of the small state get its room from `reserve` first.
@@ -101,14 +112,18 @@ impl DividedEngine {
 
     /// Commits a batch to the small state, whose digest is `digest` so far. Returns the new digest.
     fn commit_small(&self, mut batch: Batch, commit: u64, mut digest: Sum) -> Result<Sum> {
+        let mut bytes = self.small_bytes.load(Ordering::Relaxed);
         for key in batch.puts.iter().map(|(key, _)| key).chain(&batch.deletes) {
             if let Some(before) = self.small.get(key)? {
                 digest.remove(key, &before);
+                bytes = bytes.saturating_sub(listed_bytes(key, &before));
             }
         }
         for (key, value) in &batch.puts {
             digest.add(key, value);
+            bytes += listed_bytes(key, value);
         }
+        self.small_bytes.store(bytes, Ordering::Relaxed);
         let mut last = BytesMut::new();
         last.put_u64_le(commit);
         last.put_u128_le(digest.0);
@@ -204,7 +219,9 @@ impl Engine for DividedEngine {
 
     fn round_cost(&self) -> RoundCost {
         let cost = self.records.round_cost();
-        RoundCost { lists: cost.lists + self.small.size_on_disk().unwrap_or(0), ..cost }
+        let items = self.small_bytes.load(Ordering::Relaxed);
+        let slack = self.small.size_on_disk().unwrap_or(0).saturating_sub(items);
+        RoundCost { lists: cost.lists + items, slack, ..cost }
     }
 
     fn empty_one_file(&self, room: u64, is_urgent: bool) -> Result<bool> {

@@ -90,6 +90,8 @@ pub struct RoundCost {
     pub lists: u64,
     /// The changes that it has not written yet.
     pub buffered: u64,
+    /// The space in the files of the small state beyond its items. A start needs room in proportion to it, a round none.
+    pub slack: u64,
 }
 
 /// Result of an engine call.

@@ -67,7 +67,7 @@ impl PageStore {
     pub(super) fn cost_of_round(&self) -> RoundCost {
         let tree = self.tree.read();
         let file = tree.files.values().map(|file| file.live).max().unwrap_or(0);
-        RoundCost { file, lists: 2 * LISTED_PAGE_BYTES * tree.page_count() as u64, buffered: 0 }
+        RoundCost { file, lists: 2 * LISTED_PAGE_BYTES * tree.page_count() as u64, ..RoundCost::default() }
     }
 
     /// See [`Engine::empty_one_file`](super::Engine::empty_one_file).
