@@ -397,7 +397,7 @@ impl<'a> Driver<'a> {
                     self.owed_from = now + exchange.millis;
                     self.later(self.owed_from, Step::Heal);
                 }
-                Treatment::Calm => {}
+                Treatment::Calm | Treatment::Progress => {}
                 Treatment::PowerOff(pod) => self.kubelet.power_loss(&mut self.sim, pod, u64::MAX),
                 Treatment::PowerOn => self.kubelet.power_all(&mut self.sim),
                 Treatment::Replace(pod) => {

@@ -16,6 +16,7 @@ use crate::env::simulated::{Seen, stoppable};
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::node::Node;
+use crate::raft::machine::Machine;
 use crate::status::MemberStatus;
 
 /// Maximum delay of a start, so that the processes of a set do not start together.
@@ -98,7 +99,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
             _ = probes.tick() => {
                 let report = node.health();
                 shared.heard.borrow_mut().push(Heard::Probed(process.container, report.ready));
-                let report = summary_of(&report);
+                let report = summary_of(&node, &report);
                 check_limits(shared, pod, &report);
                 shared.reports.borrow_mut().insert(ordinal, report);
             }
@@ -167,9 +168,11 @@ fn node_of(text: &str) -> Option<NodeId> {
     Some(NodeId::new(ordinal.parse().ok()?, incarnation.parse().ok()?))
 }
 
-fn summary_of(report: &crate::api::Report) -> Report {
+fn summary_of(node: &Node, report: &crate::api::Report) -> Report {
     let MemberStatus { start, disk, .. } = MemberStatus::of(&report.status).unwrap_or_default();
+    let machine = node.state().upgrade().and_then(|state| state.downcast::<Machine>().ok());
     Report {
+        history_bytes: machine.map(|machine| machine.figures().history_bytes),
         serving: report.serving,
         cluster: disk.cluster,
         node: node_of(&disk.node),

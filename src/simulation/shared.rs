@@ -80,6 +80,8 @@ pub(super) struct Report {
     pub(super) decided: String,
     /// Size of its snapshots in bytes.
     pub(super) snapshot_bytes: u64,
+    /// Size of its history in bytes, if its state is loaded.
+    pub(super) history_bytes: Option<u64>,
     /// Size of its log in bytes.
     pub(super) log_bytes: u64,
     /// Full status, for messages.

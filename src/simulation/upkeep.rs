@@ -5,6 +5,7 @@
 //! In some plans volumes also fill up while the clients call. [`super::upkeep_check`] then checks what no
 //! client can see.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
 use super::audit::{compare, newest_of, rejoins};
@@ -18,6 +19,8 @@ use crate::limits;
 
 /// Pause between two attempts, in simulated time. Each loop ends by its condition, or at the driver's deadline.
 const AGAIN: Duration = Duration::from_millis(100);
+/// Time between two looks at a running compaction.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
 /// etcd's error messages for requests that an alarm refuses.
 const NO_SPACE: &str = "database space exceeded";
 const CORRUPT: &str = "corrupt cluster";
@@ -47,6 +50,8 @@ pub(super) enum Treatment {
     Trouble,
     /// Begins a calm phase, for which the liveness deadline counts anew.
     Calm,
+    /// Notes that slow work advances, so the liveness deadline counts anew.
+    Progress,
     /// Cuts the power of the pod's machine, until [`Treatment::PowerOn`].
     PowerOff(u16),
     /// Gives every machine power.
@@ -104,7 +109,10 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
             shared.count("full volumes whose alarm has lasted");
         }
         remove_ballast(caller, shared, full).await;
-        all_members_write(caller, shared, serving, "since the ballast was deleted and compacted").await;
+        tokio::select! {
+            () = all_members_write(caller, shared, serving, "since the ballast was deleted and compacted") => {}
+            never = note_shrinking(shared, full) => match never {},
+        }
         shared.treat(Treatment::Room(full));
         shared.count("full volumes that a compaction has freed");
     }
@@ -136,6 +144,20 @@ async fn remove_ballast(caller: &Caller, shared: &Shared, member: u16) {
     };
     while remove().await.is_err_and(|error| !says(&error, COMPACTED)) {
         tokio::time::sleep(AGAIN).await;
+    }
+}
+
+/// Extends the deadline for as long as a member's store shrinks. With tiny steps on a slow disk, a compaction that makes
+/// its own room takes many minutes.
+async fn note_shrinking(shared: &Shared, member: u16) -> Infallible {
+    let mut smallest = u64::MAX;
+    loop {
+        tokio::time::sleep(PROGRESS_INTERVAL).await;
+        let size = shared.reports.borrow().get(&member).and_then(|report| report.history_bytes);
+        if let Some(size) = size.filter(|size| *size < smallest) {
+            smallest = size;
+            shared.treat(Treatment::Progress);
+        }
     }
 }
 
