@@ -52,7 +52,10 @@ async fn a_key_in_memory_is_read_without_the_threads_of_the_member_until_it_stop
         }
         assert!(matches!(store.get("").await, Err(Error::Invalid(_))));
         node.shutdown().await;
-        assert_eq!(store.get("k").await, Err(Error::Stopped));
+        for consistency in [Consistency::Serializable, Consistency::Linearizable] {
+            let range = Range { key: "k".into(), ..Range::default() };
+            assert_eq!(client::Client::get(&store, range, consistency).await, Err(Error::Stopped));
+        }
     }
 }
 

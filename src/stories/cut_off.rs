@@ -292,6 +292,23 @@ async fn settings_are_held_back_until_the_member_returns() {
 
 #[apply(story!)]
 #[ignore = "slow"]
+async fn two_of_five_members_stay_out_of_the_rotation_while_they_are_cut_off() {
+    let (cluster, members) = start(5).await;
+    drop_links(&cluster, &members, |from, to| from * to == 0 && from + to >= 3);
+    advance(NOTICED + BALANCER_TIME).await;
+    for member in [members[3], members[4]] {
+        gets_no_settings(&cluster, member).await;
+    }
+    assert_eq!(cut_off_within(&cluster, &members, 5 * SECOND).await, members[3..]);
+    let all = cluster.client();
+    for number in 0..5 {
+        Kv::put(&all, "k", noise(number, 300_000)).await.unwrap();
+    }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
 async fn a_connection_that_waits_while_the_severance_settles_does_not_stay() {
     let (cluster, members) = start(3).await;
     let member = members[2];

@@ -51,6 +51,8 @@ async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
     let (sound, apart) = (gate(&cluster.members[(leader + 2) % 3]), gate(&cluster.members[odd]));
     sound.write(put("later", "v"), None).await.unwrap();
     assert_eq!(sound.range(get("k")).await.unwrap().result.kvs[0].value, "right");
+    let at_once = |member: usize| cluster.members[member].consensus.get_cached(&get("k"), false).is_some();
+    assert!(at_once(leader) && !at_once(odd), "a read on the caller's thread must respect the quarantine");
     let refusals = [
         apart.write(put("later", "w"), None).await.err(),
         apart.barrier().await.err(),

@@ -32,7 +32,8 @@ Examples:
   setstone get color --rev 12 --json
   setstone get config --value-only > config.yaml        exactly what was written
 
-A long list is printed while it arrives, and shows one revision. Exits with 3 if no key is found.")]
+A long list shows one revision. It is printed while it arrives, unless it is sorted, filtered or
+serializable. Exits with 3 if no key is found.")]
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub keys: Keys,
