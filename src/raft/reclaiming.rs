@@ -185,7 +185,12 @@ impl Consensus {
     async fn empty_one_file(&self, need: Need) -> bool {
         let (reserve, engine) = (self.reserve().clone(), self.machine().engine().clone());
         let empty = move || {
-            let room = reserve.space()?.free.saturating_sub(engine.round_cost().lists);
+            // The pages of a small compaction die only when the engine writes its buffer.
+            let cost = engine.round_cost();
+            if reserve.has_room(cost.buffered + cost.lists) {
+                engine.flush()?;
+            }
+            let room = reserve.space()?.free.saturating_sub(cost.lists);
             engine.empty_one_file(room, need == Need::Round)
         };
         // A failure of the engine stops the member at its next commit.

@@ -115,13 +115,31 @@ async fn a_member_starts_and_gives_a_backup_and_ends_the_alarm_without_free_spac
 }
 
 #[apply(story!)]
+async fn a_small_compaction_returns_space_during_the_alarm() {
+    let cluster = Cluster::with(1, |config| config.tuning.log_segment_bytes = SEGMENT).await;
+    write(&cluster, 3_200, 12, 1_000).await;
+    // Too little for the floor, and plenty for compaction.
+    cluster.hosts[0].files.set_free(20 << 20);
+    advance(5 * DISK_LOOK_INTERVAL).await;
+    let (store, free) =
+        (cluster.node(0).client(), || cluster.hosts[0].files.space(Path::new("/")).unwrap().free);
+    assert_eq!(Kv::put(&store, "more", "v").await, Err(NO_SPACE));
+    let before = free();
+    assert_eq!(Kv::delete_prefix(&store, "k0/").await, Ok(200));
+    compact(&cluster).await;
+    advance(5 * DISK_LOOK_INTERVAL).await;
+    assert!(free() > before + 100_000, "{before} became {}", free());
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn dead_space_in_the_small_state_does_not_stop_a_round() {
     let cluster = start(1).await;
     // The reserve takes at most a quarter of the volume, which is less than the dead space.
     cluster.hosts[0].files.set_size(12 << 20);
     cluster.hosts[0].files.set_free(40 << 20);
     let (store, consensus) = (cluster.node(0).client(), cluster.node(0).gate().consensus().cloned().unwrap());
-    for round in 0..(4 << 20) / ROLE_BYTES as u64 {
+    for round in 0..(12 << 20) / ROLE_BYTES as u64 {
         let large =
             Permission { access: Access::ReadWrite, key: noise(round, ROLE_BYTES), range_end: "".into() };
         store.role_add("large").await.unwrap();
@@ -132,6 +150,9 @@ async fn dead_space_in_the_small_state_does_not_stop_a_round() {
     write(&cluster, 3_200, 12, 1_000).await;
     fill_volumes(&cluster).await;
     until("the alarm", async || (Kv::put(&store, "more", "v").await == Err(NO_SPACE)).then_some(())).await;
+    advance(3 * DISK_LOOK_INTERVAL).await;
+    cluster.hosts[0].files.set_free(0);
+    assert!(available(&cluster, 0) < consensus.machine().engine().round_cost().slack);
     assert_eq!(Kv::delete_prefix(&store, "k").await, Ok(3_200));
     compact(&cluster).await;
     until("a write", async || Kv::put(&store, "more", "v").await.ok()).await;
