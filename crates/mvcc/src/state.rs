@@ -202,6 +202,13 @@ impl State {
         self.compacted
     }
 
+    /// Takes the keys out of the index of a state that is about to be replaced. No key may be read afterwards. Dropping
+    /// the result frees their memory, which takes long.
+    #[must_use]
+    pub fn take_keys(&mut self) -> impl Sized + use<> {
+        self.index.take_keys()
+    }
+
     /// Returns the number of existing keys.
     pub fn keys(&self) -> usize {
         self.index.live()

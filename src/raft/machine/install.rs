@@ -51,14 +51,18 @@ impl Machine {
 
     /// Keeps readers out, and removes the applied id, so that an incomplete state does not look complete after a crash.
     fn begin_install(&self) -> Result<(), MachineError> {
-        {
+        let keys = {
             // The lock waits for a running step of compaction.
-            let _state = self.write_state();
+            let mut state = self.write_state();
             if self.is_installing() {
                 return Err(MachineError::Unreadable);
             }
             self.installs.fetch_add(1, Ordering::AcqRel);
-        }
+            state.take_keys()
+        };
+        // The memory has room for one index, not for two.
+        drop(keys);
+        crate::env::heap::release_free();
         let deletes = vec![Bytes::from_static(APPLIED_KEY)];
         self.history.0.commit(storage::Batch { puts: Vec::new(), deletes })?;
         Ok(self.history.0.flush()?)
@@ -99,7 +103,7 @@ impl Machine {
         drop(state);
         self.applied.send_replace(applied);
         self.publish(Published::Jumped(revision));
-        // The former indexes are gone.
+        // The rest of the former state is gone.
         crate::env::heap::release_free();
         if self.is_damaged() {
             // Only the scrub ends the report of damage, and its next round may be hours away.

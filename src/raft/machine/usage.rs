@@ -26,7 +26,9 @@ impl Machine {
         loop {
             let _turn = share.step(limits::STEP_PAIRS).await;
             self.wait_idle().await;
-            if self.with_state(|state| state.usage_step(&mut walk, user, Threshold::StepKeys.get()))? {
+            let state = self.read_state();
+            self.readable()?;
+            if state.usage_step(&mut walk, user, Threshold::StepKeys.get())? {
                 return Ok(walk.finish());
             }
         }

@@ -435,8 +435,13 @@ async fn an_engine_that_cannot_be_written_now_is_no_loss() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_answers_while_its_state_is_replaced() {
+    use crate::mvcc::usage::UsageQuery;
     use crate::raft::machine::Machine;
     let machine = Arc::new(Machine::load(Arc::new(storage::MemoryEngine::new())).unwrap());
+    let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(put("k", "v"))]));
+    machine.apply_whole(&Entry { log_id: types::log_id(LogId { term: 1, index: 1 }), payload }).unwrap();
+    let indexed = || machine.with_state(|state| state.scan(get("k")).unwrap().head().count);
+    assert_eq!(indexed(), 1);
     let (started, begun) = std::sync::mpsc::channel();
     let (go, gone) = std::sync::mpsc::channel::<()>();
     let installing = machine.clone();
@@ -449,8 +454,12 @@ async fn a_member_answers_while_its_state_is_replaced() {
     });
     begun.recv_timeout(harness::waiting::DEADLINE).unwrap();
     // During the installation, these calls return at once, and none of them reads half a state.
-    assert_eq!(machine.with_state(crate::mvcc::State::revision), 1);
+    assert_eq!(machine.with_state(crate::mvcc::State::revision), 2);
+    assert_eq!(indexed(), 0, "the old index must be gone before the new one is loaded");
     assert!(machine.get(&get("k")).await.is_err());
+    let query =
+        UsageQuery { prefix: "".into(), separator: "/".into(), depth: 1, by_revisions: false, rows: 1 };
+    assert!(machine.usage(query, None, machine.own_share()).await.is_err());
     assert!(!machine.compaction_step().unwrap());
     go.send(()).unwrap();
     install.await.unwrap().unwrap();

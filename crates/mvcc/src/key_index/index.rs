@@ -114,6 +114,11 @@ impl Index {
         self.memory
     }
 
+    /// Takes out all keys, and leaves the sums as they are.
+    pub(crate) fn take_keys(&mut self) -> Blocks<Versions> {
+        std::mem::take(&mut self.map)
+    }
+
     pub(crate) fn limits(&self) -> &PrefixLimits {
         &self.limits
     }
