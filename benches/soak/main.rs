@@ -207,8 +207,9 @@ async fn take_events(replicas: &mut [Replica], events: u64) -> Result<Delivered,
             // A restart hides a leak, so the last replica restarts only once, and first.
             let ordinal = if restarts == 0 { 2 } else { restarts as usize % 2 };
             let kills = restarts % 4 < 2;
+            let peaks: Vec<_> = replicas.iter().map(|replica| replica.peak / MIB).collect();
             println!(
-                "{} events: {} replica {ordinal}",
+                "{} events, peaks of {peaks:?} MiB: {} replica {ordinal}",
                 delivered.count,
                 if kills { "killing" } else { "stopping" }
             );

@@ -112,7 +112,7 @@ fn own(
     report: oneshot::Sender<Result<(Arc<Life>, Home), StartError>>,
 ) {
     let _log = log.as_ref().map(tracing::dispatcher::set_default);
-    let runtime = match workers::runtime_with(count, move || quiet::use_on_this_thread(log.as_ref())) {
+    let runtime = match workers::embedded_runtime(count, move || quiet::use_on_this_thread(log.as_ref())) {
         Ok(runtime) => runtime,
         Err(error) => {
             let _ =

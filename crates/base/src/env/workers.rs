@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use crate::limits::LOCK_PATIENCE;
+use crate::limits::{EMBEDDED_THREAD_IDLE, LOCK_PATIENCE};
 
 thread_local! {
     static IS_OWN: Cell<bool> = const { Cell::new(false) };
@@ -15,25 +15,29 @@ thread_local! {
 
 /// Returns a runtime with this number of workers, on which [`may_block`] has its effect.
 pub fn runtime(workers: usize) -> std::io::Result<tokio::runtime::Runtime> {
-    runtime_with(workers, || ())
+    builder(workers, || ()).build()
 }
 
-/// The same, with threads that first call `prepare`.
-pub fn runtime_with(
+/// The same for a member inside another program, with threads that first call `prepare`.
+///
+/// That program chooses the allocator. glibc's has an arena for each thread, and a worker that blocks moves to the
+/// thread that has been idle longest. So the key index would spread over the arenas of all idle threads, each of which
+/// keeps its gaps. A thread that ends leaves its arena to the next one.
+pub fn embedded_runtime(
     workers: usize,
     prepare: impl Fn() + Send + Sync + 'static,
 ) -> std::io::Result<tokio::runtime::Runtime> {
+    builder(workers, prepare).thread_keep_alive(EMBEDDED_THREAD_IDLE).build()
+}
+
+fn builder(workers: usize, prepare: impl Fn() + Send + Sync + 'static) -> tokio::runtime::Builder {
     let prepare = move || {
         IS_OWN.set(true);
         prepare();
     };
     let mut builder = tokio::runtime::Builder::new_multi_thread();
+    builder.worker_threads(workers).thread_name("setstone-worker").on_thread_start(prepare).enable_all();
     builder
-        .worker_threads(workers)
-        .thread_name("setstone-worker")
-        .on_thread_start(prepare)
-        .enable_all()
-        .build()
 }
 
 /// Returns half of the cores, but at least one: the default number of a member's workers.

@@ -56,6 +56,9 @@ pub const VIEW_TIME: Duration = Duration::from_mins(2);
 
 /// Time for which a worker waits for a lock before it passes its other tasks to another thread.
 pub(crate) const LOCK_PATIENCE: Duration = Duration::from_millis(5);
+/// Time after which an idle thread of an embedded member ends. Periodic duties wake the threads in turn, so this must be
+/// shorter than their intervals.
+pub(crate) const EMBEDDED_THREAD_IDLE: Duration = Duration::from_millis(20);
 
 /// Minimum cost of a write, in bytes. The windows of seven members then fit the queue of the proposer.
 pub const WRITE_COST_MIN_BYTES: usize = 2 << 10;
