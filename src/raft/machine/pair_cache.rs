@@ -67,6 +67,8 @@ pub(super) struct PairCache(Mutex<Option<InUse>>);
 struct InUse {
     shared: Arc<Shared>,
     last_step: Instant,
+    /// The compacted revision at its first trim.
+    compacted: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -125,7 +127,7 @@ impl PairCache {
                 samples: Mutex::default(),
                 may_grow: AtomicBool::new(false),
             };
-            InUse { shared: Arc::new(shared), last_step: now }
+            InUse { shared: Arc::new(shared), last_step: now, compacted: None }
         });
         cache.last_step = now;
         // Only `trim` shrinks it, because that takes long.
@@ -141,9 +143,16 @@ impl PairCache {
     }
 
     /// Removes the cache if it is idle, and otherwise fits it to the budget and the store. Blocks.
-    pub(super) fn trim(&self, budget: &Budget, useful: u64) {
+    ///
+    /// A compaction also ends a small cache. That would keep the pairs of a queue's finished jobs for hours, and with
+    /// them a page of the heap each, between the index entries that the compaction has freed.
+    pub(super) fn trim(&self, budget: &Budget, useful: u64, compacted: i64) {
         let mut cache = self.0.lock();
-        let idle = cache.take_if(|cache| cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE);
+        let idle = cache.take_if(|cache| {
+            let is_outdated = *cache.compacted.get_or_insert(compacted) != compacted;
+            let is_small = !cache.shared.may_grow.load(Ordering::Relaxed);
+            is_outdated && is_small || cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE
+        });
         let in_use = cache.as_ref().map(|cache| cache.shared.clone());
         drop(cache);
         if let Some(idle) = idle {
@@ -210,7 +219,7 @@ mod tests {
     /// Reads pairs of 10 kB as ranges do. Returns the size of the cache in MiB, and the number of hits.
     fn read(cache: &PairCache, useful: u64, revisions: std::ops::Range<i64>) -> (u64, usize) {
         let (budget, mut hits) = (Budget::new(1 << 30), 0);
-        cache.trim(&budget, useful);
+        cache.trim(&budget, useful, 0);
         for revision in revisions.map(at) {
             let pairs = cache.of(0, &budget, useful);
             match pairs.get(revision) {
@@ -243,6 +252,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_compaction_ends_a_small_cache_and_spares_one_that_has_grown() {
+        for (pairs, stays) in [(100, false), (4_000, true)] {
+            let cache = PairCache::default();
+            for _ in 0..3 {
+                read(&cache, u64::MAX, 0..pairs);
+            }
+            cache.trim(&Budget::new(1 << 30), u64::MAX, 50);
+            assert_eq!(cache.exists(), stays, "{pairs} pairs");
+        }
+    }
+
+    #[tokio::test]
     async fn the_cache_follows_the_live_data_however_large_the_budget_is() {
         let (cache, mut store) = (PairCache::default(), Store::default());
         let filled =
@@ -264,11 +285,11 @@ mod tests {
 
         let _held = budget.share().charge(Use::Lasting, BUDGET - most / 4);
         tokio::time::advance(limits::PAIR_CACHE_IDLE / 2).await;
-        cache.trim(&budget, u64::MAX);
+        cache.trim(&budget, u64::MAX, 0);
         assert!((1..=most / 4).contains(&bytes()), "{}", bytes());
 
         tokio::time::advance(limits::PAIR_CACHE_IDLE).await;
-        cache.trim(&budget, u64::MAX);
+        cache.trim(&budget, u64::MAX, 0);
         assert!(!cache.exists());
     }
 }

@@ -155,7 +155,9 @@ impl Machine {
 
     /// Frees the cached pairs that are idle or exceed the budget. Blocks.
     pub(in crate::raft) fn trim_pair_cache(&self) {
-        self.pair_cache.trim(self.own_share().budget(), self.with_state(pair_cache::useful_bytes));
+        let (useful, compacted) =
+            self.with_state(|state| (pair_cache::useful_bytes(state), state.compacted()));
+        self.pair_cache.trim(self.own_share().budget(), useful, compacted);
     }
 
     fn check_view(&self, view: &View, state: &State) -> Result<(), Error> {
