@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use hiqlite::{LogSync, NodeConfig, Param, Row};
-use redb::{Durability, ReadableDatabase as _, TableDefinition};
+use redb::{Durability, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use setstone::client::{Client, Consistency, Embedded, Range, View};
 
 use crate::protocol::{Alone, Start, System, Variant};
