@@ -152,6 +152,7 @@ async fn remove_ballast(caller: &Caller, shared: &Shared, member: u16) {
 async fn note_shrinking(shared: &Shared, member: u16) -> Infallible {
     let mut smallest = u64::MAX;
     loop {
+        // No event announces a step of compaction, so this samples the reports, on simulated time.
         tokio::time::sleep(PROGRESS_INTERVAL).await;
         let size = shared.reports.borrow().get(&member).and_then(|report| report.history_bytes);
         if let Some(size) = size.filter(|size| *size < smallest) {

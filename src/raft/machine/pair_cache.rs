@@ -144,19 +144,19 @@ impl PairCache {
 
     /// Removes the cache if it is idle, and otherwise fits it to the budget and the store. Blocks.
     ///
-    /// A compaction also ends a small cache. That would keep the pairs of a queue's finished jobs for hours, and with
-    /// them a page of the heap each, between the index entries that the compaction has freed.
+    /// A compaction also ends a small cache. It would keep the pairs of a queue's finished jobs while ranges go
+    /// on, and with them a page of the heap each, between the index entries that the compaction has freed.
     pub(super) fn trim(&self, budget: &Budget, useful: u64, compacted: i64) {
         let mut cache = self.0.lock();
-        let idle = cache.take_if(|cache| {
+        let ended = cache.take_if(|cache| {
             let is_outdated = *cache.compacted.get_or_insert(compacted) != compacted;
             let is_small = !cache.shared.may_grow.load(Ordering::Relaxed);
             is_outdated && is_small || cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE
         });
         let in_use = cache.as_ref().map(|cache| cache.shared.clone());
         drop(cache);
-        if let Some(idle) = idle {
-            drop(idle);
+        if let Some(ended) = ended {
+            drop(ended);
             heap::release_free();
         }
         if let Some(shared) = in_use {
