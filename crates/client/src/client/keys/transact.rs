@@ -36,7 +36,7 @@ use crate::limits::CALLER_TIMEOUT;
 pub struct Tx<'a>(Arc<Attempt<'a>>);
 
 struct Attempt<'a> {
-    read: Box<dyn Fn(Range) -> Call<'a, RangeResult> + Send + Sync + 'a>,
+    read: Box<dyn Fn(Range, Consistency) -> Call<'a, RangeResult> + Send + Sync + 'a>,
     /// Prefix of this attempt's keys in the whole store.
     prefix: Vec<u8>,
     /// Revision of the first read. Locked during that read, so that concurrent ones use its revision.
@@ -183,7 +183,15 @@ impl Tx<'_> {
     }
 }
 
-impl Tx<'_> {
+impl<'a> Tx<'a> {
+    fn begin(
+        prefix: Vec<u8>,
+        read: impl Fn(Range, Consistency) -> Call<'a, RangeResult> + Send + Sync + 'a,
+    ) -> Self {
+        let (read, keys) = (Box::new(read), Mutex::default());
+        Self(Arc::new(Attempt { read, prefix, revision: 0.into(), keys, is_overtaken: false.into() }))
+    }
+
     /// Reads a range at the revision of this attempt. Returns its pairs, and that revision.
     async fn fetch(
         &self,
@@ -191,12 +199,18 @@ impl Tx<'_> {
         range: Range,
     ) -> Result<(Vec<KeyValue>, i64), Error> {
         let revision = *first;
-        let reading = (self.0.read)(Range { revision, ..range });
+        let read = |consistency| (self.0.read)(Range { revision, ..range.clone() }, consistency);
         let answer = if revision == 0 {
-            reading.await.inspect(|answer| *first = answer.header.revision)
+            read(Consistency::Linearizable).await.inspect(|answer| *first = answer.header.revision)
         } else {
             drop(first);
-            reading.await
+            // A revision never changes, so the leader need not be asked. But a member that lags refuses it.
+            match read(Consistency::Serializable).await {
+                Err(error) if matches!(error.kind(), ErrorKind::Refused(_)) => {
+                    read(Consistency::Linearizable).await
+                }
+                answer => answer,
+            }
         };
         if answer.as_ref().is_err_and(|error| error.kind() == ErrorKind::Refused(Refusal::Compacted)) {
             self.0.is_overtaken.store(true, Ordering::Relaxed);
@@ -311,14 +325,7 @@ where
     let mut wasted = Duration::ZERO;
     while wasted < CALLER_TIMEOUT {
         let began = Instant::now();
-        let read = Box::new(move |range| store.get(range, Consistency::Linearizable));
-        let tx = Tx(Arc::new(Attempt {
-            read,
-            prefix: whole_prefix(store),
-            revision: 0.into(),
-            keys: Mutex::default(),
-            is_overtaken: false.into(),
-        }));
+        let tx = Tx::begin(whole_prefix(store), move |range, consistency| store.get(range, consistency));
         let value = match body(tx.clone()).await {
             Err(_) if tx.0.is_overtaken.load(Ordering::Relaxed) => {
                 wasted += began.elapsed();
@@ -373,5 +380,28 @@ async fn commit_with_leases<'b, C: Client + ?Sized>(
             }
             result => return result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::client::{Answer, Header};
+
+    #[tokio::test]
+    async fn only_the_first_read_and_those_of_a_lagging_member_ask_the_leader() {
+        let asked = Mutex::new(Vec::new());
+        let tx = Tx::begin(Vec::new(), |range: Range, consistency| {
+            asked.lock().push((range.revision, consistency));
+            let lags = range.key == "late" && consistency == Consistency::Serializable;
+            let header = Header { revision: 7, ..Header::default() };
+            let answer = Answer { header, value: RangeResult::default() };
+            Box::pin(async move { if lags { Err(Refusal::FutureRevision.into()) } else { Ok(answer) } })
+        });
+        for key in ["first", "second", "late"] {
+            assert_eq!(tx.get(key).await, Ok(None));
+        }
+        let (leader, own) = (Consistency::Linearizable, Consistency::Serializable);
+        assert_eq!(*asked.lock(), [(0, leader), (7, own), (7, own), (7, leader)]);
     }
 }
