@@ -305,11 +305,12 @@ pub(super) async fn trim_cache(consensus: Consensus) {
         tokio::time::sleep(CACHE_INTERVAL).await;
         let (machine, tasks) = (consensus.machine().clone(), &**consensus.snapshots().tasks());
         // These calls fail only if the member stops.
-        if indexes.has_freed_much(machine.figures().index_bytes) {
-            let _ = run_blocking(tasks, heap::release_free).await;
-        }
+        let has_freed_much = indexes.has_freed_much(machine.figures().index_bytes);
         if machine.has_pair_cache() {
             let _ = run_blocking(tasks, move || machine.trim_pair_cache()).await;
+        }
+        if has_freed_much {
+            let _ = run_blocking(tasks, heap::release_free).await;
         }
         duty.succeeded(CACHE_INTERVAL);
     }

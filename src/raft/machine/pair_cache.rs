@@ -4,7 +4,10 @@
 //! costs the read of a page. A pair at a revision never changes, so no write has to know of this cache.
 //!
 //! The cache exists only while ranges are read, in a part of the memory budget that clients leave free. It stays small
-//! until it lacks a pair that it once had. So neither a single list nor the ranges of a work queue make it grow.
+//! until it lacks a pair that it once had. So a single list does not make it grow.
+//!
+//! A compaction removes the pairs that no range has found since the last one. Otherwise the finished jobs of a queue
+//! would stay while ranges go on, each with a page of the heap, between the index entries that compactions free.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -22,8 +25,8 @@ use crate::env::heap;
 use crate::limits::{self, Threshold};
 use crate::mvcc::{KeyValue, RecentPairs, Revision, State};
 
-/// Estimated memory for each pair besides its key and value, in bytes: its place in the cache, and two allocations.
-const PAIR_BYTES: usize = 224;
+/// Estimated memory for each pair besides its key and value, in bytes: its place in the cache, and three allocations.
+const PAIR_BYTES: usize = 256;
 /// Size of a usual pair with [`PAIR_BYTES`]. The cache remembers the revisions of evicted pairs in proportion.
 const USUAL_BYTES: u64 = 2 << 10;
 
@@ -35,14 +38,21 @@ const MOST_SAMPLES: usize = 32 << 10;
 /// Number of times that the content was replaced, and the revision of a pair in it.
 type Key = (u64, Revision);
 /// The hasher has no random keys, so that a simulation repeats itself. Clients cannot choose revisions.
-type Pairs = Cache<Key, KeyValue, Size, BuildHasherDefault<DefaultHasher>>;
+type Pairs = Cache<Key, Arc<Cached>, Size, BuildHasherDefault<DefaultHasher>>;
+
+#[derive(Debug)]
+struct Cached {
+    pair: KeyValue,
+    /// Whether a range has found it since the last compaction.
+    was_found: AtomicBool,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Size;
 
-impl Weighter<Key, KeyValue> for Size {
-    fn weight(&self, _: &Key, pair: &KeyValue) -> u64 {
-        (PAIR_BYTES + pair.key.len() + pair.value.len()) as u64
+impl Weighter<Key, Arc<Cached>> for Size {
+    fn weight(&self, _: &Key, cached: &Arc<Cached>) -> u64 {
+        (PAIR_BYTES + cached.pair.key.len() + cached.pair.value.len()) as u64
     }
 }
 
@@ -67,7 +77,7 @@ pub(super) struct PairCache(Mutex<Option<InUse>>);
 struct InUse {
     shared: Arc<Shared>,
     last_step: Instant,
-    /// The compacted revision at its first trim.
+    /// The compacted revision at its last trim.
     compacted: Option<i64>,
 }
 
@@ -97,6 +107,13 @@ impl Shared {
         if lacks_room || samples.len() > MOST_SAMPLES {
             samples.clear();
         }
+    }
+
+    /// Removes the pairs that were not found since the last call. If few stay, the cache is small again.
+    fn remove_unused(&self) {
+        self.pairs.retain(|_, cached| cached.was_found.swap(false, Ordering::Relaxed));
+        self.may_grow.fetch_and(self.pairs.weight() > limits::PAIR_CACHE_LEAST_BYTES / 2, Ordering::Relaxed);
+        self.samples.lock().clear();
     }
 
     fn capacity(&self, budget: &Budget, useful: u64) -> u64 {
@@ -143,23 +160,19 @@ impl PairCache {
     }
 
     /// Removes the cache if it is idle, and otherwise fits it to the budget and the store. Blocks.
-    ///
-    /// A compaction also ends a small cache. It would keep the pairs of a queue's finished jobs while ranges go
-    /// on, and with them a page of the heap each, between the index entries that the compaction has freed.
     pub(super) fn trim(&self, budget: &Budget, useful: u64, compacted: i64) {
         let mut cache = self.0.lock();
-        let ended = cache.take_if(|cache| {
-            let is_outdated = *cache.compacted.get_or_insert(compacted) != compacted;
-            let is_small = !cache.shared.may_grow.load(Ordering::Relaxed);
-            is_outdated && is_small || cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE
-        });
-        let in_use = cache.as_ref().map(|cache| cache.shared.clone());
+        let ended = cache.take_if(|cache| cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE);
+        let in_use = cache.as_mut().map(|cache| (cache.shared.clone(), cache.compacted.replace(compacted)));
         drop(cache);
         if let Some(ended) = ended {
             drop(ended);
             heap::release_free();
         }
-        if let Some(shared) = in_use {
+        if let Some((shared, before)) = in_use {
+            if before.is_some_and(|before| before != compacted) {
+                shared.remove_unused();
+            }
             shared.pairs.set_capacity(shared.capacity(budget, useful));
         }
     }
@@ -167,19 +180,23 @@ impl PairCache {
 
 impl RecentPairs for CachedPairs {
     fn get(&self, revision: Revision) -> Option<KeyValue> {
-        self.shared.pairs.get(&(self.content, revision))
+        let cached = self.shared.pairs.get(&(self.content, revision))?;
+        cached.was_found.store(true, Ordering::Relaxed);
+        Some(cached.pair.clone())
     }
 
     fn keep(&self, revision: Revision, pair: &KeyValue) {
         if pair.key.len() + pair.value.len() <= limits::CACHED_PAIR_BYTES {
             let (pairs, place) = (&self.shared.pairs, (self.content, revision));
-            self.shared.note_taken(place, Size.weight(&place, pair));
-            let needed = || pairs.weight() + Size.weight(&place, pair);
-            Threshold::PairCacheBytes.note_crossed_if(|| pairs.len() > 1 && needed() > pairs.capacity());
             // A copy, because the pair keeps its whole record in memory.
             let mut value = Bytes::from([&pair.key[..], &pair.value[..]].concat());
             let key = value.split_to(pair.key.len());
-            pairs.insert(place, KeyValue { key, value, ..*pair });
+            let cached = Arc::new(Cached { pair: KeyValue { key, value, ..*pair }, was_found: false.into() });
+            let bytes = Size.weight(&place, &cached);
+            self.shared.note_taken(place, bytes);
+            let is_full = || pairs.len() > 1 && pairs.weight() + bytes > pairs.capacity();
+            Threshold::PairCacheBytes.note_crossed_if(is_full);
+            pairs.insert(place, cached);
         }
     }
 
@@ -252,14 +269,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_compaction_ends_a_small_cache_and_spares_one_that_has_grown() {
-        for (pairs, stays) in [(100, false), (4_000, true)] {
-            let cache = PairCache::default();
-            for _ in 0..3 {
-                read(&cache, u64::MAX, 0..pairs);
-            }
-            cache.trim(&Budget::new(1 << 30), u64::MAX, 50);
-            assert_eq!(cache.exists(), stays, "{pairs} pairs");
+    async fn a_compaction_leaves_only_the_pairs_that_ranges_still_find() {
+        let (cache, budget) = (PairCache::default(), Budget::new(1 << 30));
+        for _ in 0..4 {
+            read(&cache, u64::MAX, 0..4_000);
+        }
+        for (compacted, still_read, may_grow) in [(1, 4_000, true), (2, 2_000, true), (3, 100, false)] {
+            let pairs = cache.of(0, &budget, u64::MAX);
+            assert!((0..still_read).all(|main| pairs.get(at(main)).is_some()));
+            pairs.keep(at(5_000), &pair(9));
+            cache.trim(&budget, u64::MAX, compacted);
+            let Shared { pairs, may_grow: is_grown, .. } = &*pairs.shared;
+            assert_eq!((pairs.len(), is_grown.load(Ordering::Relaxed)), (still_read as usize, may_grow));
         }
     }
 
