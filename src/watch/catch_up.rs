@@ -82,8 +82,10 @@ impl Session {
         let (table, source, encode) = (&mut self.table, &self.source, self.handle.encode());
         // A revision is read whole, however large it is.
         let (events, up_to) = workers::may_block(|| {
-            let keys: Vec<_> = table.lagging().map(|watcher| &watcher.keys).collect();
-            let read = source.events_of(from, to, &keys).unwrap_or_else(|| {
+            let keys = || table.lagging().map(|watcher| &watcher.keys).collect::<Vec<_>>();
+            let indexed = if table.scans_history { None } else { source.events_of(from, to, &keys()) };
+            table.scans_history = indexed.is_none();
+            let read = indexed.unwrap_or_else(|| {
                 source
                     .events(from, to, &mut |key| table.is_wanted(key, Feed::History, WatchOptions::default()))
             })?;

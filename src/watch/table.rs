@@ -20,7 +20,7 @@ pub(super) struct Watcher {
     pub(super) got_events: bool,
     /// Whether the store has reached the watcher's start revision.
     pub(super) has_begun: bool,
-    /// Lowest revision that the watcher still needs.
+    /// The watcher needs no lower revision. While it lags, [`Table::read`] may be further.
     pub(super) next: i64,
 }
 
@@ -87,6 +87,11 @@ pub(super) struct Table {
     by_keys: Interests<SameKeys>,
     /// Slots of the lagging watchers, so that a step for a few of them passes no others.
     behind: BTreeSet<u32>,
+    /// Revision up to which all of them have got their events, if steps have run since they last changed. It is not
+    /// written to each, so that a step passes none of them.
+    read: Option<i64>,
+    /// Whether one of those steps has found the history quicker than the key index.
+    pub(super) scans_history: bool,
     /// The highest start revision of a watcher that had not begun when it was added.
     latest_start: i64,
     /// Number of watchers that want previous pairs.
@@ -138,6 +143,9 @@ impl Table {
     }
 
     pub(super) fn add(&mut self, watcher: Watcher) {
+        if watcher.is_behind {
+            self.write_read();
+        }
         self.previous += usize::from(watcher.options.has(WatchOptions::PREVIOUS));
         self.progress += usize::from(watcher.options.has(WatchOptions::PROGRESS));
         let slot = self.free.pop().unwrap_or_else(|| {
@@ -159,7 +167,9 @@ impl Table {
         let slot = self.ids.remove(&id)?;
         let watcher = self.slots.get_mut(slot as usize)?.take()?;
         self.free.push(slot);
-        self.behind.remove(&slot);
+        if self.behind.remove(&slot) {
+            self.write_read();
+        }
         self.previous -= usize::from(watcher.options.has(WatchOptions::PREVIOUS));
         self.progress -= usize::from(watcher.options.has(WatchOptions::PROGRESS));
         if let Some(same) = self.by_keys.get_mut(&watcher.keys)
@@ -190,17 +200,21 @@ impl Table {
 
     /// Returns the lowest revision that a lagging watcher needs.
     pub(super) fn lowest_needed(&self) -> Option<i64> {
-        self.lagging().map(|watcher| watcher.next).min()
+        self.read.map(|read| read + 1).or_else(|| self.lagging().map(|watcher| watcher.next).min())
     }
 
     /// Returns the ids of lagging watchers that need compacted revisions.
     pub(super) fn ids_below(&self, compacted: i64) -> Vec<i64> {
+        if self.lowest_needed().is_none_or(|lowest| lowest >= compacted) {
+            return Vec::new();
+        }
         self.lagging().filter(|watcher| watcher.next < compacted).map(|watcher| watcher.id).collect()
     }
 
     /// Records that events after `handled` were dropped. Every watcher that needs a revision up to
     /// `published` lags from now on.
     pub(super) fn fall_behind(&mut self, handled: i64, published: i64) {
+        self.write_read();
         for (slot, watcher) in (0..).zip(&mut self.slots) {
             if let Some(watcher) = watcher.as_mut().filter(|watcher| !watcher.is_behind) {
                 watcher.has_begun |= watcher.next <= handled;
@@ -211,17 +225,30 @@ impl Table {
         }
     }
 
-    /// Records that the history was read up to `read`. Watchers that need no revision up to `handled` stop
-    /// lagging.
+    /// Records that the history was read up to `read`. If that is `handled`, no watcher lags any more.
     pub(super) fn catch_up(&mut self, read: i64, handled: i64) {
-        self.behind.retain(|slot| {
-            let Some(Some(watcher)) = self.slots.get_mut(*slot as usize) else { return false };
+        self.read = Some(self.lowest_needed().map_or(read, |lowest| read.max(lowest - 1)));
+        if read >= handled {
+            self.write_read();
+            for slot in std::mem::take(&mut self.behind) {
+                if let Some(Some(watcher)) = self.slots.get_mut(slot as usize) {
+                    watcher.is_behind = false;
+                }
+            }
+        }
+    }
+
+    /// Writes [`Self::read`] to the lagging watchers, before they change.
+    fn write_read(&mut self) {
+        self.scans_history = false;
+        let Some(read) = self.read.take() else { return };
+        for slot in &self.behind {
             // This also applies to watchers without any event in these revisions.
-            watcher.has_begun |= watcher.next <= read;
-            watcher.next = watcher.next.max(read + 1);
-            watcher.is_behind = watcher.next <= handled;
-            watcher.is_behind
-        });
+            if let Some(Some(watcher)) = self.slots.get_mut(*slot as usize) {
+                watcher.has_begun |= watcher.next <= read;
+                watcher.next = watcher.next.max(read + 1);
+            }
+        }
     }
 
     /// Returns whether a watcher with these options, which events from `feed` are for, watches `key`.

@@ -66,6 +66,8 @@ pub(super) struct World {
     store: Mutex<BTreeMap<Bytes, Bytes>>,
     index: Mutex<u64>,
     busy: Mutex<bool>,
+    /// Number of watchers for which a step has considered the key index.
+    considered: Mutex<usize>,
 }
 
 struct Store<'a>(&'a BTreeMap<Bytes, Bytes>);
@@ -119,6 +121,10 @@ impl Source for Reading {
         read_events(&Store(&store), from, to, self.1, wanted)
             .map_err(|error| ReadFailure::Lost(error.to_string()))
     }
+    fn events_of(&self, _: i64, _: i64, keys: &[&WatchedKeys]) -> Option<Result<EventsRead, ReadFailure>> {
+        *self.0.considered.lock() += keys.len();
+        None
+    }
     fn previous(&self, key: &[u8], revision: i64) -> Result<Option<KeyValue>, ReadFailure> {
         if *self.0.busy.lock() {
             return Err(ReadFailure::Busy);
@@ -150,6 +156,7 @@ impl World {
             store: Mutex::default(),
             index: Mutex::new(0),
             busy: Mutex::new(false),
+            considered: Mutex::new(0),
         });
         hub.bind(Arc::new(Reading(world.clone(), step_bytes)));
         world

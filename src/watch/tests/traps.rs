@@ -96,6 +96,27 @@ async fn a_compacted_start_is_created_and_then_ended() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_catch_up_passes_its_watchers_once_and_a_compaction_behind_it_ends_none() {
+    let world = World::with(limits::WATCH_QUEUE_BYTES, 1);
+    for n in 0..50 {
+        world.put("a", &n.to_string());
+    }
+    let mut session = world.open();
+    session.create(watch("a", "", 1));
+    (0..100).for_each(|n| session.create(watch(&format!("quiet/{n}"), "", 1)));
+    for _ in 0..101 + 30 {
+        session.next().await.unwrap();
+    }
+    assert_eq!(*world.considered.lock(), 101);
+    world.compact(20);
+    session.create(watch("a", "", 19));
+    let said = settle(&mut session).await;
+    assert_eq!(said[..2], [Said::Created(101), Said::Compacted(101, 20)]);
+    let rest = (30..50).map(|n| Said::Events(0, vec![seen(n + 2, "a", &n.to_string())]));
+    assert_eq!((&said[2..], session.watchers()), (&rest.collect::<Vec<_>>()[..], 101));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletion_at_the_compacted_revision_is_told() {
     let world = World::new();
     world.put("a", "1");

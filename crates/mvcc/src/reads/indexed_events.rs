@@ -26,10 +26,13 @@ impl State {
     /// Returns `None` if reading the history is quicker.
     pub fn plan_events(&self, (from, to): (i64, i64), keys: &[&WatchedKeys]) -> Option<EventsPlan> {
         let bytes_per_revision = self.history_bytes / (self.revision - self.compacted).max(1).unsigned_abs();
-        let history = bytes_per_revision.saturating_mul((to - from + 1).unsigned_abs());
+        // Number of keys whose visit takes as long as reading the history up to a revision.
+        let worth = |to: i64| {
+            (bytes_per_revision.saturating_mul((to - from + 1).unsigned_abs()) / BYTES_PER_KEY) as usize
+        };
         // The history is read in the order of the files, which is better if a large part of it is wanted.
         let selective = (self.keys() / 4).max(limits::STEP_PAIRS);
-        let most = Threshold::WatchIndexKeys.get().min((history / BYTES_PER_KEY) as usize);
+        let most = Threshold::WatchIndexKeys.get().min(worth(to));
         let spans = || keys.iter().map(|keys| keys.as_range()).map(|(key, end)| Span::new(key, end));
         let add =
             |sum: usize, span| Some(sum + self.index.count(span)).filter(|sum| *sum <= selective.min(most));
@@ -37,12 +40,13 @@ impl State {
             return None;
         }
         let mut plan = EventsPlan { area: self.area, revisions: Vec::new(), up_to: to };
-        let mut cut_at = 2 * Threshold::WatchPlanChanges.get();
-        for (visited, (_, versions)) in spans().flat_map(|span| self.index.entries(span)).enumerate() {
+        let (mut cut_at, mut visited) = (2 * Threshold::WatchPlanChanges.get(), 0);
+        for (_, versions) in spans().flat_map(|span| self.index.entries(span)) {
             if visited == most {
                 Threshold::WatchIndexKeys.note_crossed_if(|| most == Threshold::WatchIndexKeys.get());
                 return None;
             }
+            visited += 1;
             for revision in versions.revisions_from(from) {
                 if revision.main > plan.up_to {
                     break;
@@ -55,7 +59,8 @@ impl State {
             }
         }
         plan.cut();
-        Some(plan)
+        // Each step visits the keys again.
+        (visited <= worth(plan.up_to).max(limits::STEP_PAIRS)).then_some(plan)
     }
 }
 
