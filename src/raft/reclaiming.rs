@@ -187,7 +187,7 @@ impl Consensus {
         let empty = move || {
             // The pages of a small compaction die only when the engine writes its buffer.
             let cost = engine.round_cost();
-            if reserve.has_room(cost.buffered + cost.lists) {
+            if reserve.has_room(cost.of_flush()) {
                 engine.flush()?;
             }
             let room = reserve.space()?.free.saturating_sub(cost.lists);

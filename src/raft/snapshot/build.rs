@@ -46,7 +46,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let made = run_blocking(&*self.store.tasks, move || {
             // A snapshot that fails lets the member serve on, and one that waits for space does not.
             let cost = pin.machine().engine().round_cost();
-            store.snapshots.check_room_to_link(cost.buffered + cost.lists)?;
+            store.snapshots.check_room_to_link(cost.of_flush())?;
             // The log will be cut at this entry, and the engine's files must not be behind it. This comes first, because a
             // snapshot that has its name counts at the next start.
             pin.flush()?;

@@ -94,6 +94,13 @@ pub struct RoundCost {
     pub slack: u64,
 }
 
+impl RoundCost {
+    /// Returns the free bytes that a flush needs.
+    pub fn of_flush(self) -> u64 {
+        self.buffered + self.lists
+    }
+}
+
 /// Result of an engine call.
 pub type Result<T> = std::result::Result<T, EngineError>;
 
