@@ -189,7 +189,8 @@ fn port(
     let trust = tls.trusted_ca.is_some().then(read_trust).transpose()?;
     let verifier = trust.clone().filter(|_| tls.demands_certificates).map(Clients::new);
     let failed = |error: rustls::Error| unusable(key_path, &error);
-    let builder = ServerConfig::builder_with_details(provider.clone(), Arc::new(Now(clock.clone())))
+    let of_server = Arc::new(super::post_quantum::accepted_by(&provider));
+    let builder = ServerConfig::builder_with_details(of_server, Arc::new(Now(clock.clone())))
         .with_protocol_versions(&versions)
         .map_err(failed)?;
     let builder = match verifier {

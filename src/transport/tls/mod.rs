@@ -5,6 +5,7 @@
 //!
 //! * `settings`: the configuration
 //! * `protocol`: versions and cipher suites, by etcd's names
+//! * `post_quantum`: the key exchange that ring lacks
 //! * `self_signed`: self-signed certificates, for tests and trials
 //! * `material`: rustls configurations of ports
 //! * `expiry`: the dates of the certificates in use
@@ -18,6 +19,7 @@ mod expiry;
 #[cfg(test)]
 mod expiry_tests;
 mod material;
+mod post_quantum;
 mod protocol;
 mod refusal;
 #[cfg(test)]
