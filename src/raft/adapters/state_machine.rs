@@ -12,6 +12,8 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use tokio::sync::watch;
 
 use super::stop_switch::StopSwitch;
+use crate::env::tasks::OneThread;
+use crate::env::workers;
 use crate::error::Error;
 use crate::metrics::Metrics;
 use crate::raft::entry_times::EntryTimes;
@@ -38,12 +40,16 @@ pub struct StateMachine {
     durable: watch::Receiver<u64>,
     metrics: Metrics,
     times: EntryTimes,
+    /// The thread on which an embedded member applies requests, so that the key index lies in one arena of glibc. A
+    /// worker changes its thread whenever it blocks, and would leave each arena with as many gaps as the index has bytes.
+    home: Option<OneThread>,
 }
 
 impl StateMachine {
     /// `log` must be the log that openraft writes to.
     pub fn new(machine: Arc<Machine>, snapshots: Arc<snapshot::Store>, log: &Log, metrics: Metrics) -> Self {
         Self {
+            home: workers::is_embedded().then(|| OneThread::start(&**snapshots.tasks())),
             machine,
             snapshots,
             switch: StopSwitch::default(),
@@ -77,7 +83,8 @@ impl StateMachine {
     pub(crate) async fn apply_entry(&mut self, entry: &Entry, has_proposed: bool) -> io::Result<Replies> {
         self.wait_durable(entry.log_id.index).await?;
         let started = tokio::time::Instant::now();
-        let replies = self.machine.apply_in_task(entry, has_proposed, &**self.snapshots.tasks()).await?;
+        let (tasks, home) = (&**self.snapshots.tasks(), self.home.as_ref());
+        let replies = self.machine.apply_in_task(entry, has_proposed, tasks, home).await?;
         let applied = tokio::time::Instant::now();
         self.times.applied(entry.log_id.index, started, applied);
         let took = applied.saturating_duration_since(started);

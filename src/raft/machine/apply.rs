@@ -12,6 +12,7 @@ use super::long_read::LongRead;
 use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::env::simulated::withheld;
+use crate::env::tasks::OneThread;
 use crate::env::{Tasks, run_blocking};
 use crate::limits::Threshold;
 use crate::mvcc::command::{Command, Compact, LogPosition, Rejection, Request};
@@ -49,6 +50,13 @@ fn treatment(stamp: Stamp, term: u64, is_own: bool, has_proposed: bool) -> Treat
 /// Marks the state as busy until it is dropped.
 struct Busy(Arc<Machine>);
 
+impl Busy {
+    fn begin(machine: &Arc<Machine>) -> Self {
+        machine.is_busy.send_replace(true);
+        Self(machine.clone())
+    }
+}
+
 impl Drop for Busy {
     fn drop(&mut self) {
         self.0.is_busy.send_replace(false);
@@ -84,24 +92,30 @@ impl Machine {
         })
     }
 
-    /// Applies one entry without stopping other tasks: a long one runs on a thread of `tasks`. The replies have a
-    /// meaning only if this member `has_proposed` it.
+    /// Applies one entry without stopping other tasks: on the thread `home` if there is one, and otherwise a long one on
+    /// a thread of `tasks`. The replies have a meaning only if this member `has_proposed` it.
     pub(in crate::raft) async fn apply_in_task(
         self: &Arc<Self>,
         entry: &Entry,
         has_proposed: bool,
         tasks: &dyn Tasks,
+        home: Option<&OneThread>,
     ) -> std::io::Result<Replies> {
         self.wait_for_engine().await;
         let EntryPayload::Normal(batch) = &entry.payload else { return Ok(self.apply_whole(entry)?) };
         let prepared = self.prepare(entry.log_id, batch, has_proposed)?;
         let raw_bytes = batch.encoded.len() + prepared.frames.saved_bytes();
-        if !Threshold::LongApplyBytes.is_reached_by(raw_bytes) && !self.visits_many_keys(&prepared) {
-            return Ok(self.apply_requests(&prepared)?);
-        }
-        self.is_busy.send_replace(true);
-        let busy = Busy(self.clone());
-        Ok(run_blocking(tasks, move || busy.machine().apply_requests(&prepared)).await??)
+        let is_long = Threshold::LongApplyBytes.is_reached_by(raw_bytes) || self.visits_many_keys(&prepared);
+        let (machine, busy) = (self.clone(), is_long.then(|| Busy::begin(self)));
+        let apply = move || {
+            let _busy = busy;
+            machine.apply_requests(&prepared)
+        };
+        Ok(match home {
+            Some(home) => home.run(apply).await?,
+            None if is_long => run_blocking(tasks, apply).await?,
+            None => apply(),
+        }?)
     }
 
     /// Waits while a long entry is applied. A task that takes the lock of the state afterwards seldom has to block.
@@ -296,12 +310,5 @@ impl Machine {
                 withheld::note((at.term, at.index), position, lacking.revision);
             }
         }
-    }
-}
-
-impl Busy {
-    /// Returns the state. A closure that calls this owns the mark, and not only its field.
-    fn machine(&self) -> &Machine {
-        &self.0
     }
 }

@@ -1,6 +1,8 @@
 //! Blocking work. It runs on a thread of its own in production, and in a task in a simulation.
 
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::mpsc;
 
 use futures::future::BoxFuture;
 pub use setstone_client::env::{Tasks, Work};
@@ -30,7 +32,32 @@ pub fn start_blocking<T: Send + 'static, J: FnOnce() -> T + Send + 'static>(
     }));
     async move {
         ended.await;
-        done.await.map_err(|_| io::Error::other("the thread stopped before its work was done"))
+        done.await.map_err(|_| stopped())
+    }
+}
+
+fn stopped() -> io::Error {
+    io::Error::other("the thread stopped before its work was done")
+}
+
+/// Runs the jobs of one caller, all on the same thread. That thread ends when the last clone is dropped.
+#[derive(Clone, Debug)]
+pub struct OneThread(mpsc::SyncSender<Box<dyn FnOnce() + Send>>);
+
+impl OneThread {
+    /// Takes a thread of `tasks`, which must have real ones.
+    pub fn start(tasks: &dyn Tasks) -> Self {
+        let (sender, jobs) = mpsc::sync_channel::<Box<dyn FnOnce() + Send>>(1);
+        drop(tasks.blocking(Box::new(move || jobs.into_iter().for_each(|job| job()))));
+        Self(sender)
+    }
+
+    /// Like [`run_blocking`]. A panic of the job continues in the caller.
+    pub async fn run<T: Send + 'static>(&self, job: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
+        let (result, done) = oneshot::channel();
+        let job = Box::new(move || drop(result.send(catch_unwind(AssertUnwindSafe(job)))));
+        self.0.try_send(job).map_err(|_| stopped())?;
+        Ok(done.await.map_err(|_| stopped())?.unwrap_or_else(|panic| resume_unwind(panic)))
     }
 }
 
@@ -69,8 +96,25 @@ impl Tasks for Threads {
             if let Err(error) = handle.await
                 && error.is_panic()
             {
-                std::panic::resume_unwind(error.into_panic());
+                resume_unwind(error.into_panic());
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn one_thread_runs_every_job_and_passes_a_panic_on() {
+        let thread = OneThread::start(&Threads);
+        let id = || thread.run(|| std::thread::current().id());
+        let first = id().await.unwrap();
+        assert!(AssertUnwindSafe(thread.run(|| panic!("on purpose"))).catch_unwind().await.is_err());
+        assert_eq!(id().await.unwrap(), first);
+        assert_ne!(first, std::thread::current().id());
     }
 }

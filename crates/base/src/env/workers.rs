@@ -11,6 +11,7 @@ use crate::limits::{EMBEDDED_THREAD_IDLE, LOCK_PATIENCE};
 
 thread_local! {
     static IS_OWN: Cell<bool> = const { Cell::new(false) };
+    static IS_EMBEDDED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Returns a runtime with this number of workers, on which [`may_block`] has its effect.
@@ -20,13 +21,16 @@ pub fn runtime(workers: usize) -> std::io::Result<tokio::runtime::Runtime> {
 
 /// The same for a member inside another program, with threads that first call `prepare`.
 ///
-/// That program chooses the allocator. glibc's has an arena for each thread, and a worker that blocks moves to the
-/// thread that has been idle longest. So the key index would spread over the arenas of all idle threads, each of which
-/// keeps its gaps. A thread that ends leaves its arena to the next one.
+/// That program chooses the allocator. glibc's has an arena for each thread, and each arena keeps its gaps. A thread
+/// that ends leaves its arena to the next one, so idle threads end soon.
 pub fn embedded_runtime(
     workers: usize,
     prepare: impl Fn() + Send + Sync + 'static,
 ) -> std::io::Result<tokio::runtime::Runtime> {
+    let prepare = move || {
+        IS_EMBEDDED.set(true);
+        prepare();
+    };
     builder(workers, prepare).thread_keep_alive(EMBEDDED_THREAD_IDLE).build()
 }
 
@@ -57,6 +61,11 @@ pub fn spawn_thread(name: &str, run: impl FnOnce() + Send + 'static) -> std::io:
 /// Returns whether [`may_block`] has an effect on this thread.
 pub fn is_own() -> bool {
     IS_OWN.get()
+}
+
+/// Returns whether this thread is one of an [`embedded_runtime`].
+pub fn is_embedded() -> bool {
+    IS_EMBEDDED.get()
 }
 
 /// Runs `work`, which may take long. The other tasks of this worker continue meanwhile. It costs some microseconds.

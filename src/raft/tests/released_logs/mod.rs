@@ -84,7 +84,8 @@ impl Replay {
     async fn apply(&self, entry: &Recorded, has_proposed: bool) -> Replies {
         let log_id = types::log_id(storage::LogId { term: entry.term, index: entry.index });
         let payload = codec::decode_payload(entry.payload.clone()).unwrap();
-        let applied = self.machine.apply_in_task(&Entry { log_id, payload }, has_proposed, &Threads).await;
+        let applied =
+            self.machine.apply_in_task(&Entry { log_id, payload }, has_proposed, &Threads, None).await;
         applied
             .unwrap_or_else(|error| panic!("entry {} of the release {}: {error}", entry.index, self.release))
     }
