@@ -18,6 +18,7 @@ mod leases;
 mod levels;
 mod links;
 mod locks;
+mod long_reads;
 mod memory;
 mod overtaken_reads;
 mod ports;

@@ -1,4 +1,4 @@
-//! openraft's storage suite on our log and state machine, with both engines.
+//! openraft's storage suite on our log and state machine, with both engines, and the thread that applies entries.
 
 use std::io;
 use std::sync::Arc;
@@ -10,14 +10,18 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use tokio::sync::watch;
 
 use super::harness::{CLUSTER, env};
-use crate::env::Env;
 use crate::env::simulated_files::SimulatedFiles;
+use crate::env::tasks::Threads;
+use crate::env::{Env, workers};
+use crate::limits::Threshold;
 use crate::metrics::Metrics;
+use crate::mvcc::command::{Command, Put, Request};
 use crate::raft::adapters::log_store::LogStore;
 use crate::raft::adapters::state_machine::StateMachine;
+use crate::raft::codec;
 use crate::raft::machine::Machine;
 use crate::raft::snapshot::{self, Builder, SnapshotFile};
-use crate::raft::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use crate::raft::types::{self, Entry, EntryPayload, LogId, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::storage::engine::{Engine, MemoryEngine, SledEngine};
 use crate::storage::{Log, Snapshots, log::Options};
 
@@ -113,4 +117,26 @@ async fn the_storage_suite_passes_in_memory() {
 #[tokio::test(start_paused = true)]
 async fn the_storage_suite_passes_on_sled() {
     run(true).await;
+}
+
+#[test]
+fn an_embedded_member_applies_short_and_long_entries_on_one_thread() {
+    let apply = async {
+        let env = Env { tasks: Arc::new(Threads), ..env(SimulatedFiles::new(1)) };
+        let stores = Stores { sled: false, env, made: 0.into() };
+        let (_kept, _log, Receiving { mut machine, .. }) = stores.build().await.unwrap();
+        let (notes, threads) = std::sync::mpsc::channel();
+        machine.machine.bind_events(Arc::new(move |_| notes.send(std::thread::current().id()).unwrap()));
+        for (index, bytes) in (1..).zip([1, Threshold::LongApplyBytes.get(), 1]) {
+            let put = Put { key: "k".into(), value: vec![7; bytes].into(), ..Put::default() };
+            let request = codec::encode_request(Request::anonymous(Command::Put(put)));
+            let log_id = types::log_id(crate::storage::LogId { term: 1, index });
+            let entry = Entry { log_id, payload: EntryPayload::Normal(codec::encode_batch(&[request])) };
+            machine.apply_entry(&entry, true).await.unwrap();
+        }
+        threads.try_iter().collect::<Vec<_>>()
+    };
+    let runtime = workers::embedded_runtime(1, || ()).unwrap();
+    let threads = runtime.block_on(runtime.spawn(apply)).unwrap();
+    assert_eq!(threads, [threads[0]; 3]);
 }

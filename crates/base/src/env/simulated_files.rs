@@ -62,6 +62,7 @@ impl SimulatedFiles {
             start: disk::next_start(),
             random: seed,
             operations: 0,
+            reads: 0,
             operations_left: None,
             syncs_before_failure: None,
             total: 1 << 40,
@@ -116,6 +117,11 @@ impl SimulatedFiles {
     /// Returns the number of writes, syncs and other changes so far.
     pub fn operations(&self) -> u64 {
         self.disk.lock().operations
+    }
+
+    /// Returns the number of reads of open files so far.
+    pub fn reads(&self) -> u64 {
+        self.disk.lock().reads
     }
 
     /// Simulates a power failure after `count` more writes, syncs and other changes: every later operation
@@ -217,6 +223,7 @@ impl SimulatedFile {
             return Err(io::Error::other("the process that opened this file is gone"));
         }
         disk.reading()?;
+        disk.reads += 1;
         disk.data(self.node).map(read)
     }
 

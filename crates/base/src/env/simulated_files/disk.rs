@@ -77,6 +77,7 @@ pub(super) struct Disk {
     pub(super) start: u64,
     pub(super) random: u64,
     pub(super) operations: u64,
+    pub(super) reads: u64,
     pub(super) operations_left: Option<u64>,
     pub(super) syncs_before_failure: Option<u64>,
     pub(super) total: u64,
