@@ -105,7 +105,7 @@ async fn start_raft(
         state.clone(),
         parts.metrics.clone(),
     );
-    openraft::Raft::new(parts.mine.node, config, factory, store, machine)
+    Box::pin(openraft::Raft::new(parts.mine.node, config, factory, store, machine))
         .await
         .map(Raft::new)
         .map_err(|error| Error::Start(format!("consensus did not start: {error}")).into())
