@@ -7,12 +7,9 @@ use tokio::time::Instant;
 use tonic::Code;
 
 use super::Cluster;
-use crate::client::{Client as _, Kv, Txn, TxnOp, txn};
-use crate::env::simulated::noise;
 use crate::limits;
 use crate::proto::etcdserverpb::kv_client::KvClient;
 use crate::proto::etcdserverpb::watch_client::WatchClient;
-use crate::proto::etcdserverpb::watch_create_request::FilterType;
 use crate::proto::etcdserverpb::watch_request::RequestUnion;
 use crate::proto::etcdserverpb::{PutRequest, WatchCreateRequest, WatchRequest};
 use crate::world::{MOMENT, advance, apply, assert_took, story};
@@ -46,36 +43,5 @@ async fn a_new_watcher_ends_its_stream_once_a_standby_has_sent_its_client_away()
     assert!(tokio::time::timeout(limits::REQUEST_TIMEOUT, responses.message()).await.is_err());
     sender.unbounded_send(request).unwrap();
     assert_eq!(responses.message().await.unwrap_err().message(), "etcdserver: server stopped");
-    cluster.shutdown().await;
-}
-
-#[apply(story!)]
-async fn watchers_that_begin_in_the_past_together_share_their_steps_through_the_history() {
-    const WATCHERS: usize = 2_000;
-    let cluster = Cluster::start(1).await;
-    let store = cluster.node(0).client();
-    Kv::put(&store, "first", "").await.unwrap();
-    // So many keys that the index is no help, in more than one step.
-    for part in 0..30 {
-        let put = |key| TxnOp::Put(txn::put(format!("k/{part}/{key}"), noise(key, 300)));
-        store.txn(Txn { success: (0..100).map(put).collect(), ..Txn::default() }).await.unwrap();
-    }
-    let first = WatchCreateRequest { key: "first".into(), start_revision: 1, ..Default::default() };
-    let filters = vec![FilterType::Noput.into()];
-    let quiet = WatchCreateRequest { key: "k/".into(), range_end: "k0".into(), filters, ..first.clone() };
-    let creates = std::iter::repeat_n([quiet, first], WATCHERS / 2).flatten();
-    let requests =
-        creates.map(|create| WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) });
-    let requests = stream::iter(requests).chain(stream::pending());
-    let mut responses = WatchClient::new(cluster.channel(0)).watch(requests).await.unwrap().into_inner();
-
-    // Each step from the start has an event for the watchers that are new.
-    let (mut events, mut steps, mut follows_creation) = (0, 0, false);
-    while events < WATCHERS / 2 {
-        let response = responses.message().await.unwrap().unwrap();
-        steps += usize::from(follows_creation && !response.created);
-        (events, follows_creation) = (events + response.events.len(), response.created);
-    }
-    assert!(steps < WATCHERS / 10, "{steps} steps");
     cluster.shutdown().await;
 }

@@ -27,6 +27,10 @@ impl Session {
     /// Runs one step for the lagging watchers: ends those that need compacted revisions, or reads on. Returns
     /// `None` if there is nothing to deliver.
     pub(super) async fn catch_up(&mut self) -> Result<Option<Update>, ReadFailure> {
+        if self.table.behind() > limits::STEP_PAIRS {
+            // After each request, a step begins with a pass over them. A further request that waits cancels it here.
+            tokio::task::yield_now().await;
+        }
         let compacted = self.source.compacted();
         let lost = self.table.ids_below(compacted);
         if !lost.is_empty() {

@@ -190,11 +190,6 @@ impl Session {
         !self.ready.is_empty()
     }
 
-    /// Returns the number of lagging watchers.
-    pub(crate) fn lagging(&self) -> usize {
-        self.table.behind()
-    }
-
     /// Returns the number of watchers on this stream.
     #[cfg(test)]
     pub(crate) fn watchers(&self) -> usize {

@@ -68,6 +68,8 @@ pub(super) struct World {
     busy: Mutex<bool>,
     /// Number of watchers for which a step has considered the key index.
     considered: Mutex<usize>,
+    /// Number of times that the compacted revision was read, as each step does first.
+    looks: Mutex<usize>,
 }
 
 struct Store<'a>(&'a BTreeMap<Bytes, Bytes>);
@@ -103,6 +105,7 @@ impl Source for Reading {
         self.0.state.lock().revision()
     }
     fn compacted(&self) -> i64 {
+        *self.0.looks.lock() += 1;
         self.0.state.lock().compacted()
     }
     fn events(
@@ -157,6 +160,7 @@ impl World {
             index: Mutex::new(0),
             busy: Mutex::new(false),
             considered: Mutex::new(0),
+            looks: Mutex::new(0),
         });
         hub.bind(Arc::new(Reading(world.clone(), step_bytes)));
         world

@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use http::{Request, Response};
 use http_body::Frame;
 use tokio_util::sync::CancellationToken;
@@ -37,8 +36,6 @@ use pb::watch_request::RequestUnion;
 
 /// Id in responses that belong to no watcher: etcd's `InvalidWatchID`.
 const NO_WATCHER: i64 = -1;
-/// Number of lagging watchers whose pass takes as long as one request.
-const WATCHERS_PER_REQUEST: usize = 8;
 
 /// Answers a call of `Watch`.
 pub(in crate::api) fn watch(
@@ -71,7 +68,6 @@ pub(in crate::api) fn watch(
         user: String::new(),
         auth_changes,
         requests: Some(Messages::new(request.into_body())),
-        requests_in_a_row: 0,
         sending: None,
         response: None,
         dismissed,
@@ -98,8 +94,6 @@ struct WatchCall {
     auth_changes: Option<tokio::sync::watch::Receiver<u64>>,
     /// `None` once the client has closed its side.
     requests: Option<Messages<RequestBody>>,
-    /// Number of requests that have gone before the session's next step.
-    requests_in_a_row: usize,
     sending: Option<Sending>,
     /// A response without events that is ready to be sent.
     response: Option<Bytes>,
@@ -190,24 +184,22 @@ impl WatchCall {
     }
 
     async fn wait(&mut self) -> Next {
-        let Self {
-            session, requests, requests_in_a_row, leader, api, caller, auth_changes, dismissed, ..
-        } = self;
+        let Self { session, requests, leader, api, caller, auth_changes, dismissed, .. } = self;
         // At most one response waits, so a client that sends requests and does not read is not read from
         // either.
         let may_receive = requests.is_some() && !session.has_answers();
         let rest = async {
-            // After a request, the next step passes all lagging watchers. So the requests that have arrived share one.
-            let goes_first = may_receive && *requests_in_a_row < session.lagging() / WATCHERS_PER_REQUEST;
-            if goes_first && let Some(request) = next_request(api, caller, requests).now_or_never() {
-                *requests_in_a_row += 1;
-                return Next::Request(request);
-            }
-            if may_receive {
-                *requests_in_a_row = 0;
-            }
             tokio::select! {
-                request = next_request(api, caller, requests), if may_receive => Next::Request(request),
+                request = next_request(api, requests), if may_receive => match request {
+                    Ok(Some((request, size))) => {
+                        api.counters.watch.received();
+                        api.metrics.client_bytes_received.inc_by(size as u64);
+                        caller.account.note_received(size);
+                        Next::Request(Ok(Some(request)))
+                    }
+                    Ok(None) => Next::Request(Ok(None)),
+                    Err(failure) => Next::Request(Err(failure)),
+                },
                 update = session.next() => Next::Update(update),
                 failure = leader.lost(api) => Next::Leaderless(failure),
                 () = dismissed.cancelled() => Next::Stopping,
@@ -359,17 +351,12 @@ impl WatchCall {
 
 async fn next_request(
     api: &Context,
-    caller: &Caller,
     requests: &mut Option<Messages<RequestBody>>,
-) -> Result<Option<pb::WatchRequest>, Failure> {
-    let Some(requests) = requests else { return Ok(None) };
-    let next = request::next(requests, request::allowance(&api.requests)).await?;
-    Ok(next.map(|(request, size)| {
-        api.counters.watch.received();
-        api.metrics.client_bytes_received.inc_by(size as u64);
-        caller.account.note_received(size);
-        request
-    }))
+) -> Result<Option<(pb::WatchRequest, usize)>, Failure> {
+    match requests {
+        Some(requests) => request::next(requests, request::allowance(&api.requests)).await,
+        None => Ok(None),
+    }
 }
 
 async fn auth_changed(changes: &mut Option<tokio::sync::watch::Receiver<u64>>) {

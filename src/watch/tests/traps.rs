@@ -117,6 +117,20 @@ async fn a_long_catch_up_passes_its_watchers_once_and_a_compaction_behind_it_end
 }
 
 #[tokio::test(start_paused = true)]
+async fn many_watchers_that_begin_in_the_past_do_not_each_cause_a_pass_over_the_others() {
+    let world = World::new();
+    world.put("a", "1");
+    let mut session = world.open();
+    for id in 0..3_000 {
+        session.create(watch("a", "", 1));
+        // The next request has arrived already.
+        assert_eq!(drain(&mut session), [Said::Created(id)]);
+    }
+    assert!(*world.looks.lock() <= limits::STEP_PAIRS);
+    assert_eq!(settle(&mut session).await.len(), 3_000);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deletion_at_the_compacted_revision_is_told() {
     let world = World::new();
     world.put("a", "1");
