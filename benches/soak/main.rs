@@ -29,8 +29,10 @@ const MIB: u64 = 1 << 20;
 const MOST_MEMORY: u64 = 256 * MIB;
 /// Number of parts of the run. A replica restarts after each.
 const PARTS: u64 = 12;
-/// Number of events below which the second half is not level, because the history, the log and the heap are still filling.
-const LEVEL_EVENTS: u64 = 2_000_000;
+/// Number of events below which the second half is not level, because the history and the log are still filling.
+const LEVEL_EVENTS: u64 = 500_000;
+/// Number of events from which the heap has filled in the second quarter, so that the last one is compared with that too.
+const SETTLED_EVENTS: u64 = 2_000_000;
 /// Time without a delivered event, or without a report, after which the run fails.
 const PATIENCE: Duration = Duration::from_mins(2);
 
@@ -139,7 +141,9 @@ impl Replica {
         );
         // Both rise and fall with compactions and snapshots. The slack is one segment of the log.
         let grows = |of: fn(Use) -> u64| {
-            self.start.events >= LEVEL_EVENTS && of(quarter(3)) > of(quarter(1)) / 20 * 21 + 16 * MIB
+            let (events, last) = (self.start.events, of(quarter(3)));
+            events >= LEVEL_EVENTS && last > of(quarter(2)) / 10 * 11 + 16 * MIB
+                || events >= SETTLED_EVENTS && last > of(quarter(1)) / 20 * 21 + 16 * MIB
         };
         let faults = [
             (self.peak >= MOST_MEMORY, "has reached 256 MiB"),
