@@ -18,7 +18,7 @@ use crate::error::Error;
 use crate::identity::{ClusterId, DiskIdentity, IdentityFile, REQUEST_FILE, Recovery, Request};
 use crate::raft::backup::Backup;
 use crate::raft::backup_offline::{OfflineError, Saved, Stopped};
-use crate::storage::replace_file;
+use crate::storage::replace_file_with;
 
 /// The data directory of a member, for the day on which its cluster has lost a majority of its disks.
 ///
@@ -120,8 +120,7 @@ pub fn recovery(root: &Path, cluster: ClusterId, gone: BTreeSet<String>) -> Resu
 /// Writes a request for the member of a directory.
 pub fn submit(root: &Path, request: &Request) -> Result<(), Error> {
     let path = root.join(REQUEST_FILE);
-    replace_file(&RealFiles, &path, &request.encode())
-        .and_then(|()| hand_over(&path, root))
+    replace_file_with(&RealFiles, &path, &request.encode(), |request| hand_over(request, root))
         .map_err(|error| failed(&path, error))
 }
 

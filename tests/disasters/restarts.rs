@@ -82,9 +82,18 @@ async fn a_recovery_right_after_the_loss_of_the_majority_is_carried_out() {
 
 #[test]
 #[ignore = "slow: needs root"]
-fn a_request_of_root_belongs_to_the_user_of_the_member() {
+fn a_request_of_root_belongs_to_the_user_of_the_member_from_its_first_moment() {
     let root = tempfile::tempdir().unwrap();
     let [member] = cluster(root.path());
-    member.succeeds("mkdir d; touch d/lock; chown 61234 d/lock; setstone bootstrap --yes --data-dir d");
-    assert_eq!(std::fs::metadata(root.path().join("d/request")).unwrap().uid(), 61_234);
+    member.succeeds("mkdir d; touch d/lock; chown 61234 d/lock");
+    let request = root.path().join("d/request");
+    for _ in 0..5 {
+        std::thread::scope(|scope| {
+            let command = scope.spawn(|| member.succeeds("setstone bootstrap --yes --data-dir d"));
+            // A member may take the request while the command still runs.
+            while !request.exists() && !command.is_finished() {}
+            assert_eq!(std::fs::metadata(&request).unwrap().uid(), 61_234);
+            std::fs::remove_file(&request).unwrap();
+        });
+    }
 }

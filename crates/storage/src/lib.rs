@@ -66,6 +66,16 @@ pub fn parent_of(path: &Path) -> &Path {
 /// temporary file, syncs it, renames it and syncs the directory. A temporary file left by a crash is
 /// overwritten.
 pub fn replace_file(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<()> {
+    replace_file_with(files, path, bytes, |_| Ok(()))
+}
+
+/// Like [`replace_file`], and passes the temporary file to `prepare` before a reader can see it.
+pub fn replace_file_with(
+    files: &dyn Files,
+    path: &Path,
+    bytes: &[u8],
+    prepare: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<()> {
     let mut temporary = path.as_os_str().to_owned();
     temporary.push(TEMPORARY_SUFFIX);
     let temporary = Path::new(&temporary);
@@ -74,6 +84,7 @@ pub fn replace_file(files: &dyn Files, path: &Path, bytes: &[u8]) -> io::Result<
     }
     let file = files.open(temporary, Open::Create)?;
     file.write_at(bytes, 0)?;
+    prepare(temporary)?;
     file.sync_data()?;
     files.rename(temporary, path)?;
     files.sync_dir(parent_of(path))
