@@ -30,7 +30,8 @@ const CONTESTED_WRITES: u32 = 4;
 const RUN_WRITES: u32 = 16;
 /// Shortest run before a gap. Timers count in milliseconds, so more frequent gaps would cost too much.
 const RUN_TIME: Duration = Duration::from_millis(20);
-/// Interval and length of the gaps for clients that are much farther from the leader than this one.
+/// Interval and least length of the gaps that follow however few writes. They are for clients that are much farther
+/// from the leader than this one, and for slow clusters, where [`RUN_WRITES`] would outlast the patience of the others.
 const LONG_GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_millis(80));
 
 /// The queues of one client, its shared leases and its single tasks. Clones share them.
@@ -196,15 +197,18 @@ impl Pace {
         } else {
             Duration::ZERO
         };
-        if !gap.is_zero() && now - self.long_gap_end >= long_interval {
-            gap = gap.max(long_gap);
-            self.long_gap_end = now + gap;
-        }
-        if !gap.is_zero() {
-            self.run = (now + gap, 0);
+        let is_long = sent - self.long_gap_end >= long_interval;
+        if is_long {
+            gap = gap.max(long_gap).max(3 * trip);
         }
         // A write that took seconds has waited for an election, which says nothing about the next one.
         (self.gap_end, self.last_write) = (now + gap.min(long_interval), now);
+        if is_long {
+            self.long_gap_end = self.gap_end;
+        }
+        if !gap.is_zero() {
+            self.run = (self.gap_end, 0);
+        }
     }
 }
 
@@ -230,6 +234,20 @@ mod tests {
             assert!(gaps.iter().filter(|gap| **gap >= 3 * trip).count() >= 20, "{trip:?}");
             assert!(gaps.iter().filter(|gap| **gap >= LONG_GAPS.1).count() >= 5, "{trip:?}");
             assert!(gaps.iter().sum::<Duration>() < trip * count * 3 / 10, "{trip:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn in_a_slow_cluster_a_loser_gets_several_gaps_before_it_gives_up() {
+        for trip in [100, 300].map(Duration::from_millis) {
+            let mut pace = Pace::new(Instant::now());
+            let (end, mut long_gaps) = (pace.gap_end + CALLER_TIMEOUT, 0);
+            while pace.gap_end < end {
+                long_gaps += usize::from(gaps(&mut pace, trip, 1) >= vec![3 * trip]);
+                // The read of the next change.
+                pace.gap_end += trip;
+            }
+            assert!(long_gaps >= 3, "{long_gaps} at {trip:?}");
         }
     }
 
