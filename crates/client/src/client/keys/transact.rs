@@ -206,7 +206,7 @@ impl<'a> Tx<'a> {
             drop(first);
             // A revision never changes, so the leader need not be asked. But a member that lags refuses it.
             match read(Consistency::Serializable).await {
-                Err(error) if matches!(error.kind(), ErrorKind::Refused(_)) => {
+                Err(error) if matches!(error.kind(), ErrorKind::Refused(why) if why != Refusal::Compacted) => {
                     read(Consistency::Linearizable).await
                 }
                 answer => answer,
