@@ -256,8 +256,8 @@ pub const RANGE_STEP_RECORDS: usize = 512;
 /// Size at which a part ends, in bytes; the last pair may exceed it. etcd aims at [`REQUEST_BYTES`], and
 /// halves a part of twice that size.
 pub const RANGE_PART_BYTES: usize = 2 * REQUEST_BYTES;
-/// Memory of the pairs that a stream of parts reads at a time if the budget has room, in bytes. That is about as many
-/// small pairs as a whole range reads in the order of the files.
+/// Memory of the pairs that a stream of parts or a long list reads at a time if the budget has room, in bytes. That is
+/// about as many small pairs as are read together in the order of the files.
 pub const RANGE_READ_BYTES: usize = 5 * RANGE_PART_BYTES;
 /// Number of pairs of such a read, as a multiple of those of its first part. It fits three parts that double.
 pub const RANGE_READ_PARTS: i64 = 7;

@@ -1,7 +1,7 @@
 //! The lists of pairs in one answer, read in steps that all clients take in turn.
 //!
 //! A gRPC message begins with its length. So the lists are read once to measure them, and kept if they are small and
-//! the budget has memory. Otherwise they are read again while they are sent.
+//! the budget has memory. Otherwise they are read again while they are sent, a batch at a time.
 
 use std::collections::VecDeque;
 
@@ -15,6 +15,9 @@ use crate::limits::{self, Threshold};
 use crate::mvcc::command::{Compare, RangeResult};
 use crate::mvcc::{self, Fill, KeyValue, Scan};
 
+/// Size below which a value shares its record with others, in bytes.
+const SMALL_BYTES: usize = limits::RECORD_GATHER_BYTES / 2;
+
 /// Returns the size of a pair in a message, in bytes.
 pub(crate) type PairSize = fn(&KeyValue) -> usize;
 
@@ -27,6 +30,8 @@ pub(crate) struct LongRead {
     is_kept: bool,
     /// `None` before the lists are measured, and for a short one that was read without a reservation.
     held: Option<Charge>,
+    /// Memory for a batch of a list that is not kept, in bytes.
+    batch_bytes: usize,
     /// Size of the kept pairs that were returned since the last turn, in bytes.
     sent: usize,
 }
@@ -41,7 +46,9 @@ pub(crate) struct List {
     /// Their size in a message, in bytes.
     pub(crate) bytes: usize,
     scan: Scan,
+    /// The pairs in memory, and the position of the first.
     kept: VecDeque<KeyValue>,
+    first: usize,
 }
 
 impl List {
@@ -55,10 +62,10 @@ impl List {
         if !self.scan.is_cacheable() {
             detach(&mut pairs);
         }
-        let end = pairs.iter().map(|(position, _)| position + 1).max().unwrap_or(0);
+        let end = pairs.iter().map(|(position, _)| position + 1 - self.first).max().unwrap_or(0);
         self.kept.resize(end.max(self.kept.len()), KeyValue::default());
         for (position, pair) in pairs {
-            if let Some(place) = self.kept.get_mut(position) {
+            if let Some(place) = self.kept.get_mut(position - self.first) {
                 *place = pair;
             }
         }
@@ -69,7 +76,12 @@ impl List {
         self.bytes + self.pairs * size_of::<KeyValue>()
     }
 
-    /// Estimates the same for all pairs.
+    /// Returns whether its pairs are so small that several lie in one record.
+    fn shares_records(&self) -> bool {
+        self.bytes < self.pairs * SMALL_BYTES
+    }
+
+    /// Estimates the memory of all pairs if they are kept.
     fn expected_bytes(&self) -> usize {
         match self.scan.most_pairs() {
             most if most == usize::MAX || self.scan.is_done() => self.kept_bytes(),
@@ -80,7 +92,7 @@ impl List {
 
 /// Copies small pairs into one buffer. As slices, they would keep the other pairs of their records in memory.
 fn detach(pairs: &mut [(usize, KeyValue)]) {
-    let is_small = |pair: &KeyValue| (1..limits::RECORD_GATHER_BYTES / 2).contains(&pair.value.len());
+    let is_small = |pair: &KeyValue| (1..SMALL_BYTES).contains(&pair.value.len());
     let sizes =
         pairs.iter().filter(|(_, pair)| is_small(pair)).map(|(_, pair)| pair.key.len() + pair.value.len());
     let mut buffer = BytesMut::with_capacity(sizes.sum());
@@ -161,6 +173,18 @@ impl Memory {
             && self.held.leaves_as_much()
             && self.held.try_resize(self.needed(largest).max(self.scans + self.kept))
     }
+
+    /// Returns the memory for a batch of `lists`, in bytes. It reserves more than a step's if that saves reads, and if the
+    /// client's share has room for twice as much.
+    fn reserve_batch(&mut self, lists: &[List]) -> usize {
+        let useful = lists.iter().filter(|list| list.shares_records()).map(List::kept_bytes).max();
+        let (before, wanted) = (self.held.bytes(), useful.unwrap_or(0).min(limits::RANGE_READ_BYTES));
+        if self.held.try_resize(before + wanted) && self.held.leaves_as_much() {
+            return wanted.max(Threshold::StepBytes.get());
+        }
+        self.held.resize(before);
+        Threshold::StepBytes.get()
+    }
 }
 
 /// Reserves the memory of one list.
@@ -191,8 +215,9 @@ pub(super) async fn holds(
 impl LongRead {
     /// Begins a read of scans, each with its place. `view` keeps what all of them need.
     pub(super) fn new(view: View, scans: impl IntoIterator<Item = (usize, Scan)>) -> Self {
-        let list = |(place, scan)| List { place, pairs: 0, bytes: 0, scan, kept: VecDeque::new() };
-        Self { view, lists: scans.into_iter().map(list).collect(), is_kept: true, held: None, sent: 0 }
+        let list = |(place, scan)| List { place, pairs: 0, bytes: 0, scan, kept: VecDeque::new(), first: 0 };
+        let lists = scans.into_iter().map(list).collect();
+        Self { view, lists, is_kept: true, held: None, batch_bytes: 0, sent: 0 }
     }
 
     /// Returns the lists, in the order of their places.
@@ -255,12 +280,12 @@ impl LongRead {
         }
         let mut memory = Memory { held: reserve(share).await?, scans: 0, kept: 0 };
         let mut steps = Steps::new(machine, &self.view, share).for_lists(&self.lists);
-        let mut next = 0;
+        let (mut next, mut largest) = (0, 0);
         while let Some(list) = self.lists.get_mut(next) {
             let before = (list.scan.bytes(), list.kept_bytes());
             let pairs = steps.step(&mut list.scan).await?;
             // A piece that is sent holds at least one pair, and so does the next one.
-            let largest = 2 * list.measure(&pairs, size);
+            largest = largest.max(2 * list.measure(&pairs, size));
             let mut keeps = self.is_kept && !Threshold::KeptAnswerBytes.is_exceeded_by(list.expected_bytes());
             if keeps {
                 list.keep(pairs);
@@ -274,7 +299,7 @@ impl LongRead {
                     self.lists.iter_mut().for_each(|list| list.kept = VecDeque::new());
                     memory.held.resize(0);
                 }
-                memory.held.resize(memory.needed(largest).max(memory.held.bytes()));
+                memory.held.resize(memory.needed(largest));
             }
             if memory.held.bytes() > share.budget().memory_bytes().max(2 * largest) {
                 return Err(Error::TooManyRequests);
@@ -282,6 +307,7 @@ impl LongRead {
         }
         drop(steps);
         if !self.is_kept {
+            self.batch_bytes = memory.reserve_batch(&self.lists);
             self.rewind();
         }
         self.held = Some(memory.held);
@@ -290,7 +316,10 @@ impl LongRead {
 
     /// Begins lists that are not kept again.
     pub(crate) fn rewind(&mut self) {
-        self.lists.iter_mut().for_each(|list| list.scan.rewind());
+        for list in &mut self.lists {
+            list.scan.rewind(self.batch_bytes);
+            (list.kept, list.first) = (VecDeque::new(), 0);
+        }
     }
 
     /// Tries to read everything in one step, as an ordinary answer. So a short list does not wait for long ones.
@@ -323,27 +352,27 @@ impl LongRead {
         index: usize,
     ) -> Result<Vec<KeyValue>, Error> {
         let Some(list) = self.lists.get_mut(index) else { return Ok(Vec::new()) };
-        if !list.kept.is_empty() {
-            let _turn = if Threshold::StepBytes.is_reached_by(self.sent) {
-                self.sent = 0;
-                Some(share.step(limits::STEP_PAIRS / 4).await)
-            } else {
-                None
-            };
-            let (mut pairs, mut bytes) = (Vec::new(), 0);
-            while let Some(pair) = list.kept.pop_front_if(|_| bytes < Threshold::StepBytes.get()) {
-                bytes += size_of_val(&pair) + pair.key.len() + pair.value.len();
-                pairs.push(pair);
-            }
-            self.sent += bytes;
-            return Ok(pairs);
-        }
-        while !list.scan.is_done() {
+        while list.scan.is_in_batch() || list.kept.is_empty() && !list.scan.is_done() {
             let pairs = Steps::new(machine, &self.view, share).step(&mut list.scan).await?;
-            if !pairs.is_empty() {
-                return Ok(pairs.into_iter().map(|(_, pair)| pair).collect());
-            }
+            list.keep(pairs);
         }
-        Ok(Vec::new())
+        if list.kept.is_empty() {
+            list.kept.shrink_to_fit();
+            return Ok(Vec::new());
+        }
+        let _turn = if Threshold::StepBytes.is_reached_by(self.sent) {
+            self.sent = 0;
+            Some(share.step(limits::STEP_PAIRS / 4).await)
+        } else {
+            None
+        };
+        let (mut pairs, mut bytes) = (Vec::new(), 0);
+        while let Some(pair) = list.kept.pop_front_if(|_| bytes < Threshold::StepBytes.get()) {
+            bytes += size_of_val(&pair) + pair.key.len() + pair.value.len();
+            pairs.push(pair);
+        }
+        self.sent += bytes;
+        list.first += pairs.len();
+        Ok(pairs)
     }
 }

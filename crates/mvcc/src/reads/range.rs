@@ -6,6 +6,7 @@
 //! records.
 
 use super::range_rules::{self as rules, key_only, passes};
+use super::ranking::Wanted;
 use crate::command::{Range, SortTarget};
 use crate::key_index::index::Span;
 use crate::key_index::versions::Found;
@@ -91,7 +92,7 @@ impl State {
         }
         if let Some(mut ranking) = rules::ranking(range) {
             for (position, (_, found)) in picked.iter().enumerate() {
-                ranking.add(position, found);
+                ranking.add(Wanted::at(position), found);
             }
             picked = ranking.into_positions().filter_map(|position| picked.get(position).copied()).collect();
         }
@@ -171,7 +172,7 @@ impl RangePlan {
         {
             let mut pairs = std::mem::take(&mut self.result.kvs);
             for (position, pair) in pairs.iter().enumerate() {
-                ranking.add_value(position, Revision::default(), pair.value.clone());
+                ranking.add_value(Wanted::at(position), pair.value.clone());
             }
             let best =
                 ranking.into_positions().filter_map(|position| pairs.get_mut(position).map(std::mem::take));

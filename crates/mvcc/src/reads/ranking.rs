@@ -20,8 +20,24 @@ enum Rank {
     ValueDescending(Reverse<Bytes>),
 }
 
-/// A pair's rank, its position among the keys, which decides between equal ranks, and its revision.
-type Ranked = (Rank, usize, Revision);
+/// A pair that is not read yet.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Wanted {
+    pub(super) position: u32,
+    /// Its memory once it is read, in bytes.
+    pub(super) bytes: u32,
+    pub(super) revision: Revision,
+}
+
+impl Wanted {
+    /// Returns one of which only the position matters.
+    pub(super) fn at(position: usize) -> Self {
+        Self { position: position as u32, ..Self::default() }
+    }
+}
+
+/// A pair with its rank. Its position among the keys decides between equal ranks.
+type Ranked = (Rank, Wanted);
 
 /// The best pairs so far.
 #[derive(Clone, Debug)]
@@ -60,22 +76,22 @@ impl Ranking {
     }
 
     /// Adds a pair by what the index knows of it. Returns false if its value is needed instead.
-    pub(crate) fn add(&mut self, position: usize, found: &Found) -> bool {
+    pub(crate) fn add(&mut self, wanted: Wanted, found: &Found) -> bool {
         let number = match self.target {
-            SortTarget::Key => position as i64,
+            SortTarget::Key => wanted.position.into(),
             SortTarget::Version => found.version,
             SortTarget::Create => found.create,
             SortTarget::Mod => found.modified.main,
             SortTarget::Value => return false,
         };
-        self.keep((Rank::Number(if self.descending { -number } else { number }), position, found.modified));
+        self.keep((Rank::Number(if self.descending { -number } else { number }), wanted));
         true
     }
 
     /// Adds a pair by its value.
-    pub(super) fn add_value(&mut self, position: usize, revision: Revision, value: Bytes) {
+    pub(super) fn add_value(&mut self, wanted: Wanted, value: Bytes) {
         let rank = if self.descending { Rank::ValueDescending(Reverse(value)) } else { Rank::Value(value) };
-        self.keep((rank, position, revision));
+        self.keep((rank, wanted));
     }
 
     fn keep(&mut self, mut ranked: Ranked) {
@@ -99,13 +115,13 @@ impl Ranking {
     /// Returns the positions among the keys that the best pairs have, in order.
     pub(super) fn into_positions(mut self) -> impl Iterator<Item = usize> {
         let positions: Vec<_> =
-            std::iter::from_fn(|| self.pop_last()).map(|(position, _)| position).collect();
+            std::iter::from_fn(|| self.pop_last()).map(|wanted| wanted.position as usize).collect();
         positions.into_iter().rev()
     }
 
-    /// Removes the last pair, and returns its position and its revision.
-    pub(super) fn pop_last(&mut self) -> Option<(usize, Revision)> {
-        let (rank, position, revision) = match self.runs.peek_mut() {
+    /// Removes the last pair.
+    pub(super) fn pop_last(&mut self) -> Option<Wanted> {
+        let (rank, wanted) = match self.runs.peek_mut() {
             Some(mut run) if self.best.peek().is_none_or(|last| *last < run.0) => match run.1.pop() {
                 Some(next) => std::mem::replace(&mut run.0, next),
                 None => PeekMut::pop(run).0,
@@ -113,7 +129,7 @@ impl Ranking {
             Some(_) | None => self.best.pop()?,
         };
         self.bytes -= rank.bytes();
-        Some((position, revision))
+        Some(wanted)
     }
 
     /// Returns the memory that the pairs take, in bytes.

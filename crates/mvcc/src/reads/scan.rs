@@ -3,15 +3,16 @@
 //! A step is [`Scan::pick`], under the caller's lock, and then [`Scan::read`], without it. The state may change
 //! between the steps, but physical compaction must not pass [`Scan::revision`].
 //!
-//! The first pass returns the pairs in the order of the files, which is quick, and learns their number. After
-//! [`Scan::rewind`], a second one returns them in the order of the answer.
+//! Pairs come in *batches*. A batch is the next part of the answer, and is read in the order of the files, which is
+//! quick. The first pass learns the number of pairs. [`Scan::rewind`] begins another one, with batches that the caller
+//! can hold while it puts them in order.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::range_rules::{self as rules, key_only, passes};
-use super::ranking::Ranking;
+use super::ranking::{Ranking, Wanted};
 use crate::command::{Range, SortTarget};
 use crate::key_index::index::Span;
 use crate::key_index::versions::Found;
@@ -77,15 +78,16 @@ pub struct Scan {
     walk: Walk,
     /// Collects the pairs of a sorted range, and then passes them to `sorted`.
     ranking: Option<Ranking>,
-    /// The revisions of a sorted range, the last one first, and how many of them were queued.
-    sorted: (Vec<Revision>, usize),
-    /// Pairs to read, each with its position.
-    queue: VecDeque<(Revision, usize)>,
+    /// The pairs of a sorted range, the last one first, and how many of them were queued.
+    sorted: (Vec<Wanted>, usize),
+    /// Pairs to read.
+    queue: VecDeque<Wanted>,
     /// Pairs that need no record, each with its position.
     keys: Vec<(usize, KeyValue)>,
-    /// Whether `queue` is being emptied.
-    is_reading: bool,
-    is_second_pass: bool,
+    /// Number of pairs at the front of `queue` that belong to the batch that has begun.
+    batch: usize,
+    /// Memory of the pairs at which a batch ends, in bytes.
+    batch_bytes: usize,
 }
 
 /// The progress through the index.
@@ -137,8 +139,8 @@ impl State {
             sorted: (Vec::new(), 0),
             queue: VecDeque::new(),
             keys: Vec::new(),
-            is_reading: false,
-            is_second_pass: false,
+            batch: 0,
+            batch_bytes: usize::MAX,
             range,
         }
     }
@@ -197,8 +199,7 @@ impl Scan {
     /// Returns the memory that the scan takes, in bytes.
     pub fn bytes(&self) -> usize {
         self.ranking.as_ref().map_or(0, Ranking::bytes)
-            + self.sorted.0.capacity() * size_of::<Revision>()
-            + self.queue.capacity() * size_of::<(Revision, usize)>()
+            + (self.sorted.0.capacity() + self.queue.capacity()) * size_of::<Wanted>()
     }
 
     /// Returns whether this pass has returned all pairs.
@@ -208,9 +209,14 @@ impl Scan {
         has_visited && self.ranking.is_none() && *queued == sorted.len() && self.queue.is_empty()
     }
 
-    /// Begins the second pass.
-    pub fn rewind(&mut self) {
-        (self.is_second_pass, self.queue, self.sorted.1) = (true, VecDeque::new(), 0);
+    /// Returns whether a batch has begun and not ended. Otherwise, the pairs so far are the first ones of the answer.
+    pub fn is_in_batch(&self) -> bool {
+        self.batch > 0
+    }
+
+    /// Begins another pass. Each batch ends with the pair at which it takes `batch_bytes` bytes of memory.
+    pub fn rewind(&mut self, batch_bytes: usize) {
+        (self.batch, self.batch_bytes, self.queue, self.sorted.1) = (0, batch_bytes, VecDeque::new(), 0);
         if !rules::is_sorted(&self.range) {
             self.walk = Walk::begin(&self.range);
         }
@@ -219,7 +225,8 @@ impl Scan {
     /// Finds the next pairs in the index, unless enough wait to be read.
     pub fn pick(&mut self, state: &State) {
         self.count_some(state);
-        let Some(next) = self.walk.next.take_if(|_| !self.is_reading) else { return };
+        let needs_more = self.walk.next.is_some() && !self.is_in_batch() && self.full_batch().is_none();
+        let Some(next) = self.walk.next.take_if(|_| needs_more) else { return };
         let (is_backward, mut bytes) = (rules::is_backward(&self.range), 0);
         let (from, end) =
             if is_backward { (self.range.key.clone(), next) } else { (next, self.range.range_end.clone()) };
@@ -240,6 +247,16 @@ impl Scan {
         self.head.more = self.walk.matched > self.limit;
     }
 
+    /// Returns the number of queued pairs that fill a batch, if there are enough.
+    fn full_batch(&self) -> Option<usize> {
+        let (most, mut bytes) = (Threshold::FileOrderPairs, 0);
+        let last = self.queue.iter().take(most.get()).position(|wanted| {
+            bytes += wanted.bytes as usize;
+            bytes >= self.batch_bytes
+        });
+        last.map(|last| last + 1).or_else(|| most.is_reached_by(self.queue.len()).then(|| most.get()))
+    }
+
     /// Counts some keys of a range at an earlier revision.
     fn count_some(&mut self, state: &State) {
         let Some(from) = self.uncounted.take() else { return };
@@ -253,24 +270,26 @@ impl Scan {
     fn take(&mut self, key: &[u8], found: &Found) -> usize {
         let position = self.walk.matched;
         self.walk.matched += 1;
+        let value = if self.range.keys_only { 0 } else { found.size as usize };
+        let bytes = size_of::<KeyValue>() + key.len() + value;
+        let wanted = Wanted { position: position as u32, bytes: bytes as u32, revision: found.modified };
         if let Some(room @ 1..) = &mut self.room {
-            let value = if self.range.keys_only { 0 } else { found.size as usize };
-            *room = room.saturating_sub(size_of::<KeyValue>() + key.len() + value);
+            *room = room.saturating_sub(bytes);
             if *room == 0 {
                 self.limit = self.limit.min(self.walk.matched);
                 self.enough = self.limit + 1;
             }
         }
         let must_read = match &mut self.ranking {
-            Some(ranking) => !ranking.add(position, found),
+            Some(ranking) => !ranking.add(wanted, found),
             None if position < self.limit && self.range.keys_only => {
                 self.keys.push((position, key_only(key, found)));
-                return key.len() + size_of::<KeyValue>();
+                return bytes;
             }
             None => position < self.limit,
         };
         if must_read {
-            self.queue.push_back((found.modified, position));
+            self.queue.push_back(wanted);
         }
         0
     }
@@ -289,31 +308,30 @@ impl Scan {
         if has_walked && self.queue.is_empty() {
             self.queue_sorted();
         }
-        if !self.is_reading && !self.is_second_pass {
-            if !has_walked && !Threshold::FileOrderPairs.is_reached_by(self.queue.len()) {
-                return Ok(pairs);
-            }
-            self.queue.make_contiguous().sort_unstable();
+        if !self.is_in_batch() {
+            self.batch = self.full_batch().unwrap_or(if has_walked { self.queue.len() } else { 0 });
+            let (batch, _) = self.queue.make_contiguous().split_at_mut(self.batch);
+            batch.sort_unstable_by_key(|wanted| wanted.revision);
         }
         let history = self.area.of(history);
         let (mut reader, mut bytes) = (Reader::new(&history), 0);
-        pairs.reserve(self.queue.len().min(Threshold::StepPairs.get()));
-        for count in 1.. {
-            let Some((revision, position)) = self.queue.pop_front() else { break };
+        pairs.reserve(self.batch.min(Threshold::StepPairs.get()));
+        for count in 1..=self.batch {
+            let Some(wanted) = self.queue.pop_front() else { break };
+            self.batch -= 1;
             let pair = match recent {
-                Some(recent) => read_through(recent, &mut reader, revision, &mut bytes)?,
-                None => reader.read(revision)?.into_kv(),
+                Some(recent) => read_through(recent, &mut reader, wanted.revision, &mut bytes)?,
+                None => reader.read(wanted.revision)?.into_kv(),
             };
             bytes += pair.key.len() + pair.value.len();
             match &mut self.ranking {
-                Some(ranking) => ranking.add_value(position, revision, pair.value),
-                None => pairs.push((position, rules::shown(&self.range, pair))),
+                Some(ranking) => ranking.add_value(wanted, pair.value),
+                None => pairs.push((wanted.position as usize, rules::shown(&self.range, pair))),
             }
             if Threshold::StepPairs.is_reached_by(count) || Threshold::StepBytes.is_reached_by(bytes) {
                 break;
             }
         }
-        self.is_reading = !self.queue.is_empty();
         Ok(pairs)
     }
 
@@ -322,15 +340,15 @@ impl Scan {
         let (sorted, queued) = &mut self.sorted;
         if let Some(ranking) = &mut self.ranking {
             let before = sorted.len();
-            let revisions = std::iter::from_fn(|| ranking.pop_last()).map(|(_, revision)| revision);
-            sorted.extend(revisions.take(Threshold::StepKeys.get()));
+            sorted.extend(std::iter::from_fn(|| ranking.pop_last()).take(Threshold::StepKeys.get()));
             if sorted.len() - before == Threshold::StepKeys.get() {
                 return;
             }
             self.ranking = None;
         }
-        let most = if self.is_second_pass { Threshold::StepKeys } else { Threshold::FileOrderPairs };
-        self.queue.extend(sorted.iter().rev().skip(*queued).copied().zip(*queued..).take(most.get()));
+        let next =
+            sorted.iter().rev().skip(*queued).zip(*queued as u32..).take(Threshold::FileOrderPairs.get());
+        self.queue.extend(next.map(|(wanted, position)| Wanted { position, ..*wanted }));
         *queued += self.queue.len();
     }
 }

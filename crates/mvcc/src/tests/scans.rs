@@ -49,7 +49,7 @@ fn pass(
     recent: Option<&dyn RecentPairs>,
     mut between: impl FnMut(&mut Store),
 ) -> Vec<(usize, KeyValue)> {
-    let mut pairs = Vec::new();
+    let (mut pairs, mut end) = (Vec::new(), 0);
     while !scan.is_done() {
         scan.pick(&store.state);
         let step = scan.read(&store.engine, recent).unwrap();
@@ -57,7 +57,9 @@ fn pass(
         let is_of_index =
             step.iter().all(|(_, pair)| pair.value.is_empty()) && step.len() <= Threshold::StepKeys.get();
         assert!(is_of_index || step.len() <= Threshold::StepPairs.get());
+        end = step.iter().map(|(position, _)| position + 1).fold(end, usize::max);
         pairs.extend(step);
+        assert!(scan.is_in_batch() || end == pairs.len(), "a batch has left a gap");
         between(store);
     }
     pairs
@@ -73,10 +75,12 @@ pub(super) fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&m
     let cache = AllPairs::default();
     let pairs = pass(store, &mut scan, Some(&cache), &mut between);
     assert!(result_of(&scan, pairs) == expected, "{range:?}");
-    for recent in [None, Some(&cache as &dyn RecentPairs)] {
-        scan.rewind();
+    for (recent, batch) in [(None, 300), (Some(&cache as &dyn RecentPairs), 40)] {
+        // No pair takes less.
+        scan.rewind(batch * size_of::<KeyValue>());
         let pairs = pass(store, &mut scan, recent, &mut between);
-        assert!(pairs.is_sorted_by_key(|(position, _)| *position), "out of order: {range:?}");
+        let is_near = |(at, (position, _)): (usize, &(usize, KeyValue))| at.abs_diff(*position) < batch;
+        assert!(pairs.iter().enumerate().all(is_near), "too far out of order: {range:?}");
         assert!(result_of(&scan, pairs) == expected, "again: {range:?}");
     }
 }
