@@ -59,7 +59,7 @@ impl List {
     }
 
     fn keep(&mut self, mut pairs: Vec<(usize, KeyValue)>) {
-        if !self.scan.is_cacheable() {
+        if self.scan.returns_slices() {
             detach(&mut pairs);
         }
         let end = pairs.iter().map(|(position, _)| position + 1 - self.first).max().unwrap_or(0);
@@ -92,7 +92,7 @@ impl List {
 
 /// Copies small pairs into one buffer. As slices, they would keep the other pairs of their records in memory.
 fn detach(pairs: &mut [(usize, KeyValue)]) {
-    let is_small = |pair: &KeyValue| (1..SMALL_BYTES).contains(&pair.value.len());
+    let is_small = |pair: &KeyValue| pair.value.len() < SMALL_BYTES;
     let sizes =
         pairs.iter().filter(|(_, pair)| is_small(pair)).map(|(_, pair)| pair.key.len() + pair.value.len());
     let mut buffer = BytesMut::with_capacity(sizes.sum());
@@ -374,5 +374,28 @@ impl LongRead {
         self.sent += bytes;
         list.first += pairs.len();
         Ok(pairs)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+
+    #[test]
+    fn a_small_pair_that_is_kept_lets_go_of_its_record() {
+        for length in [0, 1, SMALL_BYTES - 1] {
+            let record = Bytes::from(vec![7; limits::RECORD_GATHER_BYTES]);
+            let pair = || KeyValue {
+                key: record.slice(..5),
+                value: record.slice(5..5 + length),
+                ..KeyValue::default()
+            };
+            let mut pairs = [(0, pair())];
+            detach(&mut pairs);
+            assert!(record.is_unique(), "{length}");
+            assert_eq!(pairs, [(0, pair())]);
+        }
     }
 }

@@ -185,19 +185,21 @@ impl RecentPairs for CachedPairs {
         Some(cached.pair.clone())
     }
 
-    fn keep(&self, revision: Revision, pair: &KeyValue) {
-        if pair.key.len() + pair.value.len() <= limits::CACHED_PAIR_BYTES {
-            let (pairs, place) = (&self.shared.pairs, (self.content, revision));
-            // A copy, because the pair keeps its whole record in memory.
-            let mut value = Bytes::from([&pair.key[..], &pair.value[..]].concat());
-            let key = value.split_to(pair.key.len());
-            let cached = Arc::new(Cached { pair: KeyValue { key, value, ..*pair }, was_found: false.into() });
-            let bytes = Size.weight(&place, &cached);
-            self.shared.note_taken(place, bytes);
-            let is_full = || pairs.len() > 1 && pairs.weight() + bytes > pairs.capacity();
-            Threshold::PairCacheBytes.note_crossed_if(is_full);
-            pairs.insert(place, cached);
+    fn keep(&self, revision: Revision, pair: KeyValue) -> KeyValue {
+        if pair.key.len() + pair.value.len() > limits::CACHED_PAIR_BYTES {
+            return pair;
         }
+        let (pairs, place) = (&self.shared.pairs, (self.content, revision));
+        // A copy, because the pair keeps its whole record in memory.
+        let mut value = Bytes::from([&pair.key[..], &pair.value[..]].concat());
+        let copy = KeyValue { key: value.split_to(pair.key.len()), value, ..pair };
+        let cached = Arc::new(Cached { pair: copy.clone(), was_found: false.into() });
+        let bytes = Size.weight(&place, &cached);
+        self.shared.note_taken(place, bytes);
+        let is_full = || pairs.len() > 1 && pairs.weight() + bytes > pairs.capacity();
+        Threshold::PairCacheBytes.note_crossed_if(is_full);
+        pairs.insert(place, cached);
+        copy
     }
 
     fn wants_neighbours(&self) -> bool {
@@ -225,12 +227,20 @@ mod tests {
     #[tokio::test]
     async fn a_pair_belongs_to_one_revision_of_one_content() {
         let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
-        cache.of(0, &budget, u64::MAX).keep(at(5), &pair(9));
-        cache.of(0, &budget, u64::MAX).keep(at(6), &pair(limits::CACHED_PAIR_BYTES));
+        cache.of(0, &budget, u64::MAX).keep(at(5), pair(9));
+        cache.of(0, &budget, u64::MAX).keep(at(6), pair(limits::CACHED_PAIR_BYTES));
         assert_eq!(cache.of(0, &budget, u64::MAX).get(at(5)), Some(pair(9)));
         for (content, revision) in [(0, at(6)), (0, Revision::new(5, 1)), (1, at(5))] {
             assert_eq!(cache.of(content, &budget, u64::MAX).get(revision), None);
         }
+    }
+
+    #[tokio::test]
+    async fn a_range_gets_the_copy_and_lets_go_of_the_record() {
+        let read = pair(9);
+        let kept = PairCache::default().of(0, &Budget::new(BUDGET), u64::MAX).keep(at(5), read.clone());
+        assert!(read.value.is_unique());
+        assert_eq!(kept, read);
     }
 
     /// Reads pairs of 10 kB as ranges do. Returns the size of the cache in MiB, and the number of hits.
@@ -241,7 +251,7 @@ mod tests {
             let pairs = cache.of(0, &budget, useful);
             match pairs.get(revision) {
                 Some(_) => hits += 1,
-                None => pairs.keep(revision, &pair(10_000)),
+                None => drop(pairs.keep(revision, pair(10_000))),
             }
         }
         (cache.of(0, &budget, useful).shared.pairs.weight() >> 20, hits)
@@ -277,7 +287,7 @@ mod tests {
         for (compacted, still_read, may_grow) in [(1, 4_000, true), (2, 2_000, true), (3, 100, false)] {
             let pairs = cache.of(0, &budget, u64::MAX);
             assert!((0..still_read).all(|main| pairs.get(at(main)).is_some()));
-            pairs.keep(at(5_000), &pair(9));
+            pairs.keep(at(5_000), pair(9));
             cache.trim(&budget, u64::MAX, compacted);
             let Shared { pairs, may_grow: is_grown, .. } = &*pairs.shared;
             assert_eq!((pairs.len(), is_grown.load(Ordering::Relaxed)), (still_read as usize, may_grow));
@@ -300,7 +310,7 @@ mod tests {
     async fn the_cache_gives_way_to_clients_and_ends_when_it_is_idle() {
         let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
         let bytes = || cache.of(0, &budget, u64::MAX).shared.pairs.weight() as usize;
-        (0..20_000).for_each(|main| cache.of(0, &budget, u64::MAX).keep(at(main), &pair(1_000)));
+        (0..20_000).for_each(|main| drop(cache.of(0, &budget, u64::MAX).keep(at(main), pair(1_000))));
         let most = BUDGET / limits::BUDGET_PER_PAIR_CACHE;
         assert!((most / 2..=most).contains(&bytes()), "{}", bytes());
 

@@ -27,8 +27,8 @@ use crate::{KeyValue, Revision, State};
 /// Pairs that were read before, by the revisions that wrote them.
 pub trait RecentPairs {
     fn get(&self, revision: Revision) -> Option<KeyValue>;
-    /// Offers a pair that was read from the history.
-    fn keep(&self, revision: Revision, pair: &KeyValue);
+    /// Offers a pair that was read from the history. Returns it, or a copy that keeps no record in memory.
+    fn keep(&self, revision: Revision, pair: KeyValue) -> KeyValue;
     /// Returns whether the other pairs of a record that is read should be offered too.
     fn wants_neighbours(&self) -> bool;
 }
@@ -51,11 +51,9 @@ fn read_through(
     };
     for other in others.into_iter().filter(|other| !other.tombstone) {
         *bytes += size_of::<KeyValue>() + other.key.len() + other.value.len();
-        recent.keep(other.revision, &other.into_kv());
+        recent.keep(other.revision, other.into_kv());
     }
-    let pair = entry.into_kv();
-    recent.keep(revision, &pair);
-    Ok(pair)
+    Ok(recent.keep(revision, entry.into_kv()))
 }
 
 /// The progress of a read.
@@ -185,6 +183,11 @@ impl Scan {
         let reads_all = self.range.sort_target == SortTarget::Value;
         let is_short = !Threshold::CachedRangePairs.is_exceeded_by(self.most_pairs());
         is_short && self.room.is_none() && !reads_all && !self.range.keys_only && !self.range.count_only
+    }
+
+    /// Returns whether its small pairs are slices, which keep their records in memory.
+    pub fn returns_slices(&self) -> bool {
+        !self.is_cacheable() && !self.range.keys_only
     }
 
     /// Returns the cost of the next step, in pairs.

@@ -22,8 +22,9 @@ impl RecentPairs for AllPairs {
         self.0.borrow().get(&revision).cloned()
     }
 
-    fn keep(&self, revision: Revision, pair: &KeyValue) {
+    fn keep(&self, revision: Revision, pair: KeyValue) -> KeyValue {
         self.0.borrow_mut().insert(revision, pair.clone());
+        pair
     }
 
     fn wants_neighbours(&self) -> bool {
