@@ -12,10 +12,13 @@ import (
 // Each user has a role of the same name, and that name as its password.
 const rootUser, appUser = "root", "app"
 
+// Setstone allows a role 1,024 permissions, and one row adds another.
+const rolePermissions = 1000
+
 // userFixtures returns the rows with authentication.
 func userFixtures() []fixture {
 	return []fixture{
-		{unit: "permissions", small: 5, large: 500, fill: fillWithUsers, rows: []widthRow{
+		{unit: "permissions", small: 5, large: 500, fit: atMost(rolePermissions), fill: fillWithUsers, rows: []widthRow{
 			{"token-get", fixedJob, asApp(reading(getFirstKey))},
 			{"token-put", fixedJob, asApp(writing(func(s *subject) { s.put(filledKey(0), "1") }))},
 			{"token-txn", growingJob, asApp(compareAndPutAll)},
