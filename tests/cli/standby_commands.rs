@@ -146,52 +146,26 @@ fn a_flag_allows_stale_reads() {
 }
 
 #[test]
-#[ignore = "slow and weekly upgrade: needs releases"]
-fn through_an_upgrade_nothing_is_recorded_or_refused_below_level_6() {
+#[ignore = "slow: needs xz"]
+fn nothing_is_recorded_or_refused_below_level_6() {
     let root = tempfile::tempdir().unwrap();
-    let (old, new) =
-        (harness::releases::last().unpack(root.path()), Path::new(env!("CARGO_BIN_EXE_setstone")));
-    let start = |program: &Path| {
-        let mut serve =
-            harness::command::command(program, &["serve", "--exit-with-stdin", "--initial-role=standby"]);
-        Member::start_as(serve.args(["--level-delay=1h", "--data-dir"]).arg(root.path().join("west")))
-    };
+    let at_level_5 = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/releases/270e614/volume.tar.xz");
+    harness::command::succeeds(harness::command::command("tar", &["-xf", at_level_5, "-C"]).arg(root.path()));
+    let volume = root.path().join("volume").display().to_string();
+    let west = Member::start(&["--level-delay=1h", "--data-dir", &volume]);
+    west.must("auth disable --user root:secret");
     let east = Member::start(&["--memory"]);
     east.must("put a 1");
-    for program in [&*old, new, &*old] {
-        let west = start(program);
-        for (flag, note) in
-            [("--drill", "the drill is not recorded"), ("--force", "the failover is not recorded")]
-        {
-            assert_eq!(code(&standby(&west, Some(&east), "reload --yes")), 0);
-            assert_eq!(west.must("get a --value-only"), "1");
-            let opened = standby(&west, None, &format!("promote {flag} --yes"));
-            assert!(code(&opened) == 0 && stderr(&opened).contains(note), "{opened:?}");
-            assert_eq!(probe(&west), 200);
-            assert_eq!(code(&standby(&west, Some(&east), "demote")), 0);
-        }
-        west.stop();
+    for (flag, note) in
+        [("--drill", "the drill is not recorded"), ("--force", "the failover is not recorded")]
+    {
+        assert_eq!(code(&standby(&west, Some(&east), "demote")), 0);
+        assert_eq!(code(&standby(&west, Some(&east), "reload --yes")), 0);
+        assert_eq!(west.must("get a --value-only"), "1");
+        let opened = standby(&west, None, &format!("promote {flag} --yes"));
+        assert!(code(&opened) == 0 && stderr(&opened).contains(note), "{opened:?}");
+        assert_eq!(probe(&west), 200);
     }
-}
-
-#[test]
-#[ignore = "slow and weekly upgrade: needs releases"]
-fn through_an_upgrade_the_commands_of_0_7_0_work_at_level_6_and_record_nothing() {
-    let (root, (east, west)) = (tempfile::tempdir().unwrap(), pair());
-    let (old, file) = (harness::releases::last().unpack(root.path()), root.path().join("backup.db"));
-    west.must(&format!("snapshot save {}", file.display()));
-    for line in [
-        &*format!("snapshot status {} --compare", file.display()),
-        &format!("standby reload --yes --from {}", east.endpoint),
-        "endpoint health",
-        "standby promote --force --yes",
-    ] {
-        let mut command = harness::command::command(&old, &["--endpoints", &west.endpoint]);
-        harness::command::succeeds(command.args(line.split(' ')));
-    }
-    let mut copier = Process::start(&mut command(&east, Some(&west), "follow"));
-    block_on(copier.says("both this cluster and"));
-    assert_eq!([probe(&east), probe(&west)], [200, 200]);
 }
 
 #[test]

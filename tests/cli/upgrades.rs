@@ -18,7 +18,7 @@ fn through_an_upgrade_from_the_last_release_a_standby_follows_in_every_mix() {
     for (source, standby) in [(old, old), (old, new), (new, old), (new, new)] {
         let (source, standby) = (start(source, "source"), start(standby, "standby"));
         for follower in [old, new] {
-            let line = ["migrate", "--standby", "--from", &source.endpoint, "--endpoints", &standby.endpoint];
+            let line = ["standby", "follow", "--from", &source.endpoint, "--endpoints", &standby.endpoint];
             let _follower = Process::start(&mut command(follower, &line));
             let value = source.must("put b next");
             assert_eq!(code(&source.run(&["put", "a", &value])), 0);

@@ -1,4 +1,4 @@
-//! Programs that follow the documentation of the release, 0.7.0, still compile and run.
+//! Programs that follow the documentation of the release, 0.8.0, still compile and run.
 //!
 //! `examples/` and `manual/` are exact copies of that release's examples and Rust snippets. Change one only by a step that
 //! `CHANGELOG.md` asks of users, and mark the line with `// CHANGELOG:`. A new release replaces the copies.
@@ -39,10 +39,14 @@ snippet!(readme, runs);
 snippet!(embedding_alone, runs);
 snippet!(embedding_shop, runs);
 snippet!(embedding_single_task, runs);
+snippet!(embedding_stored_type, runs);
+snippet!(embedding_testing, runs);
 snippet!(queue, runs);
+snippet!(queue_reasons);
 
-// These need other machines or a pod.
+// These need other machines, a bucket or a pod.
 snippet!(client_readme);
+snippet!(embedding_backups);
 snippet!(embedding_peers);
 #[cfg(unix)]
 snippet!(embedding_pod);

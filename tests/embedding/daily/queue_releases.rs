@@ -1,6 +1,5 @@
 //! Workers that are built with the last release share a queue with those of this version.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use harness::command::{command, run_async, said, stdout};
@@ -77,15 +76,12 @@ async fn workers_of_the_last_release_share_a_queue_without_orphans() {
     assert_eq!((old("complete", "").await, counts(&new).await), (String::new(), [0, 0, 0, 0, 1]));
     assert_eq!(finish(texts.claim().await.unwrap()).await, "new");
 
-    // What the old version writes has no date, also after the new one has pushed it, and no retention deletes it.
+    // What the old version writes has its date, so this version's retention deletes it.
     old("push", "6").await;
-    new.push(&7).await.unwrap();
-    assert_eq!(new.counts().await.unwrap().oldest_waiting, None);
-    assert_eq!((old("set-aside", "").await, old("set-aside", "").await), ("6 1".into(), "7 1".into()));
-    set_aside(8).await;
+    assert!(new.counts().await.unwrap().oldest_waiting.is_some());
+    assert_eq!(old("set-aside", "").await, "6 1");
+    assert!(new.failed(None, 9).await.unwrap()[0].failed_at.is_some());
     assert!(drain(&open(&store).with_failed_retention(Duration::ZERO)).await.is_empty());
-    let failed = new.failed(None, 9).await.unwrap().into_iter();
-    let failed: BTreeSet<_> = failed.map(|job| (job.value.unwrap(), job.reason, job.failed_at)).collect();
-    assert_eq!(failed, [(6, None, None), (7, None, None)].into());
+    assert!(new.failed(None, 9).await.unwrap().is_empty());
     assert_no_orphans(&store).await;
 }
