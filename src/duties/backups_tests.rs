@@ -87,7 +87,6 @@ impl World {
         let settings = Backups { to: FOLDER.parse().unwrap(), every: EVERY, keep };
         let places = Places::new(Arc::new(self.files.clone()), Arc::new(Threads));
         let world = Surroundings {
-            seeded_from: None,
             key_holders: Arc::new(std::collections::BTreeSet::new),
             places,
             clock: self.clock.clone(),

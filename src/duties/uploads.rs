@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use super::backup_turns::answers_for;
 use super::failures::{self, Step};
 use crate::backups::folder::names::{Chain, Descent};
-use crate::backups::folder::notes::{Branch, Note, SeedState};
+use crate::backups::folder::notes::{Branch, Note};
 use crate::backups::folder::{Backlog, Catalog, Folder};
 use crate::backups::place::name::Name;
 use crate::backups::place::{PlaceError, Places};
@@ -38,8 +38,6 @@ pub(crate) struct Surroundings {
     pub(crate) keeping: Keeping,
     /// The clusters that this one has replaced by a recovery.
     pub(crate) supersedes: Vec<ClusterId>,
-    /// The state of the seed, if this process has founded the cluster with one.
-    pub(crate) seeded_from: Option<SeedState>,
     /// Returns the members that can lead and encrypt.
     pub(crate) key_holders: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
 }
@@ -265,10 +263,6 @@ impl Uploading {
         self.check_form(catalog).await?;
         let (machine, cluster) = (self.consensus.machine(), self.consensus.mine().cluster);
         machine.wait_idle().await;
-        if let Some(state) = self.world.seeded_from.filter(|_| !catalog.seeds.contains_key(&cluster)) {
-            self.folder.note(&Note::Seeded(cluster, state)).await?;
-            catalog.add(Note::Seeded(cluster, state));
-        }
         let seed = ClusterId(machine.with_state(State::restored));
         for parent in self.world.supersedes.iter().copied().chain([seed]) {
             if parent == cluster || !catalog.knows(parent) || catalog.descends(cluster, parent) {

@@ -38,7 +38,7 @@ pub use peers::leave::leave;
 pub use peers::locate::locate;
 pub(crate) use peers::publish::Publisher;
 pub use peers::service::MembershipService;
-pub(crate) use ports::backups::{BackupCheck, Clearance, Objection};
+pub(crate) use ports::founding::FoundingCheck;
 pub use ports::local::{Admitted, Lead, Local, PrepareRefusal, Prepared};
 pub use probes::needed::{Needed, needed};
 pub use probes::ready::{Look, Readiness, readiness};
@@ -58,5 +58,6 @@ pub use values::answers::{Answer, Answers, Asked, ConsensusView, Described, Serv
 pub use values::disk::{Disk, Held, LogId, Vote, What};
 pub use values::facts::{Desired, Facts};
 pub use values::leading::{Change, Leading, Rules};
+pub(crate) use values::objection::{Objection, Obstacle};
 pub use values::own::Own;
 pub use values::wish::{Update, Wish, WishRefusal};

@@ -1,4 +1,4 @@
-//! What an operator does with a data directory from outside its member: ask for a recovery, and save a backup.
+//! What an operator does with a data directory from outside its member: ask for a recovery or a bootstrap, and save a backup.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -15,14 +15,15 @@ use crate::env::real_files::{self, RealFiles};
 use crate::env::tasks::Threads;
 use crate::env::{Files as _, Random as _, run_blocking};
 use crate::error::Error;
-use crate::identity::{ClusterId, DiskIdentity, IdentityFile, REQUEST_FILE, Recovery, Request};
+use crate::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, REQUEST_FILE, Recovery, Request};
 use crate::raft::backup::Backup;
 use crate::raft::backup_offline::{OfflineError, Saved, Stopped};
 use crate::storage::replace_file_with;
 
-/// The data directory of a member, for the day on which its cluster has lost a majority of its disks.
+/// The data directory of a member, for the day on which its cluster has lost a majority of its disks, or all of them.
 ///
-/// It offers `setstone recover` and `setstone snapshot save --data-dir` to a program whose image has no such command.
+/// It offers `setstone recover`, `setstone bootstrap` and `setstone snapshot save --data-dir` to a program whose image has
+/// no such command.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), setstone::Error> {
@@ -60,6 +61,18 @@ impl DataDir {
     pub fn recover(&self, cluster: ClusterId, gone: &[impl AsRef<str>]) -> Result<(), Error> {
         let gone = gone.iter().map(|name| name.as_ref().to_owned()).collect();
         submit(&self.0, &Request::Recover(recovery(&self.0, cluster, gone)?))
+    }
+
+    /// Lets the members create a cluster although an earlier one may have left data, for example newer backups in the folder
+    /// of `backup-to`. **This gives that data up**, so leave the decision to a person, and never call it at every start.
+    ///
+    /// Call it while the members wait, for the one with the lowest ordinal. It only writes a request, which counts until the
+    /// cluster has a leader. It deletes nothing, and does not replace a seed that cannot be fetched.
+    ///
+    /// # Errors
+    /// [`Error::Disk`] if the directory already belongs to a cluster, [`Error::Storage`] if it cannot be written.
+    pub fn bootstrap(&self) -> Result<(), Error> {
+        submit(&self.0, &bootstrap(&self.0)?)
     }
 
     /// Saves a backup with every write that the stopped member holds, and returns its revision. `place` is as for
@@ -100,7 +113,7 @@ fn unfit(root: &Path, why: impl Display) -> Error {
 }
 
 /// Reads the identity of a directory.
-pub fn identity(root: &Path) -> Result<Option<DiskIdentity>, Error> {
+fn identity(root: &Path) -> Result<Option<DiskIdentity>, Error> {
     IdentityFile::new(Arc::new(RealFiles), root).load().map_err(|error| Error::Disk(error.to_string()))
 }
 
@@ -115,6 +128,15 @@ pub fn recovery(root: &Path, cluster: ClusterId, gone: BTreeSet<String>) -> Resu
         return Err(unfit(root, format!("it belongs to cluster {}, not {cluster}", identity.cluster)));
     }
     Ok(Recovery { cluster, node: identity.node_id, gone, everyone: false })
+}
+
+/// Returns the request for a first bootstrap, if the directory belongs to no cluster.
+pub fn bootstrap(root: &Path) -> Result<Request, Error> {
+    // A first bootstrap that broke off leaves a prepared disk.
+    match identity(root)?.filter(|identity| !matches!(identity.state, DiskState::Prepared { .. })) {
+        Some(identity) => Err(unfit(root, format!("it already belongs to cluster {}", identity.cluster))),
+        None => Ok(Request::Bootstrap {}),
+    }
 }
 
 /// Writes a request for the member of a directory.

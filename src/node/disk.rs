@@ -544,11 +544,6 @@ impl Local for LocalDisk {
         })
     }
 
-    fn missing_seed(&self) -> Option<String> {
-        let of_seed = || self.seed().and_then(|seed| seed.missing());
-        protection::against_founding(self.protection).map(|refusal| refusal.reason.into()).or_else(of_seed)
-    }
-
     fn recorded(&self) -> Option<OrdinalRange> {
         self.opened().and_then(|opened| opened.machine.cluster().desired)
     }

@@ -19,15 +19,15 @@ use self::arrivals::Arrivals;
 use self::lags::Lags;
 use self::links::Breaks;
 use super::disk::LocalDisk;
+use super::leaderless;
 use super::pods::Pods;
-use super::{leaderless, protection};
 use crate::api::{Clause, Probe, Report};
 use crate::backups::place::Places;
 use crate::config::{Cluster, Config};
 use crate::identity::{Membership, NodeId, Ordinal};
 use crate::limits;
 use crate::membership::probes::ready::{self, Look};
-use crate::membership::{Action, Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival};
+use crate::membership::{Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival};
 use crate::raft::{Consensus, Gate};
 use crate::status::{self, Location, MemberStatus};
 use crate::storage::Log;
@@ -226,11 +226,6 @@ impl Health {
     fn decision(&self, start: &StartState) -> (String, Option<String>) {
         match self.disk.awaited_repair().filter(|_| start.step == Step::Release) {
             Some(awaited) => (awaited.text, awaited.hint),
-            None if matches!(start.action, Action::Bootstrap { .. }) => {
-                let of_seed = || self.disk.seed().and_then(|seed| seed.hint());
-                let refusal = protection::against_founding(self.disk.protection);
-                (start.text.clone(), refusal.map(|refusal| refusal.step.into()).or_else(of_seed))
-            }
             None => (start.text.clone(), start.hint.clone()),
         }
     }

@@ -34,7 +34,8 @@
 //! * `ports`: the ports that the member listens on
 //! * `traces`: traces of calls, for OpenTelemetry; `audit`: the audit log
 //! * `watched`: the applied state, for watchers
-//! * `seed`: the backup that a new cluster starts from; `own_backups`: whether it would give up earlier backups
+//! * `seed`: the backup that a new cluster starts from
+//! * `backup_rule`: whether a new cluster may start beside its backups; `founding`: the checks before a first bootstrap
 //! * `run`: the task that carries out the decisions of the starter
 //! * `start`, `stop`: the steps of a start and of a stop; `drain`: lets the clients go
 
@@ -42,12 +43,14 @@ mod api_objects;
 mod api_server;
 mod audit;
 mod auth;
+mod backup_rule;
 mod builder;
 pub mod data_dir;
 mod dial;
 mod disk;
 mod drain;
 mod etcd_peers;
+mod founding;
 mod handle;
 mod health;
 mod initial;
@@ -58,7 +61,6 @@ mod member_list;
 mod members;
 mod memory;
 mod neighbourhood;
-mod own_backups;
 mod owner;
 mod pods;
 mod ports;

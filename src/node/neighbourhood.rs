@@ -72,7 +72,7 @@ pub(super) fn place(
         peer_address: peer.to_string(),
         client_urls,
         reachable_at,
-        token: String::new(),
+        ..Own::default()
     };
     let channels = PeerChannels::new(AddressBook::over(env, directory, tls));
     Ok(Neighbourhood {

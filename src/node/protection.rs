@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use super::ports;
 use crate::config::{Cluster, Config};
+use crate::membership::Objection;
 use crate::status::Protection;
 
 /// Returns the part of the protection that follows from the settings.
@@ -21,18 +22,15 @@ pub(super) fn of(config: &Config) -> Protection {
     }
 }
 
-/// Why a member founds no cluster, and what the operator can do.
-pub(super) struct FoundingRefusal {
-    pub(super) reason: &'static str,
-    pub(super) step: &'static str,
-}
-
 /// Refuses a new cluster whose root password would protect nothing. A member still joins an existing one, so that a
 /// lost volume heals.
-pub(super) fn against_founding(protection: Protection) -> Option<FoundingRefusal> {
-    (protection.has_root_password && protection.peer_port_open).then_some(FoundingRefusal {
-        reason: "the root password would not protect the data, because the peer port asks for no certificate",
-        step: "set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. If a firewall or a NetworkPolicy lets \
-               only members reach the peer port, set SETSTONE_PEER_NETWORK_PROTECTED=true instead",
+pub(super) fn against_founding(protection: Protection) -> Option<Objection> {
+    (protection.has_root_password && protection.peer_port_open).then(|| Objection {
+        waiting_for: "a protected peer port: the root password would not protect the data, because the peer port asks \
+                      for no certificate"
+            .into(),
+        hint: "set --peer-cert-file, --peer-key-file and --peer-trusted-ca-file. If a firewall or a NetworkPolicy lets \
+               only members reach the peer port, set SETSTONE_PEER_NETWORK_PROTECTED=true instead"
+            .into(),
     })
 }

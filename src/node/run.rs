@@ -198,7 +198,6 @@ impl Runner {
             tasks: self.tasks.clone(),
             keeping: self.keeping,
             supersedes: crate::membership::Local::disk(&*self.disk).supersedes,
-            seeded_from: self.disk.seed().and_then(|seed| seed.used()),
             key_holders: Arc::new(move || survey.borrow().sound_key_holders()),
         };
         let volume = self.disk.volume();

@@ -2,14 +2,14 @@
 //! a missing or damaged one founds nothing.
 
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::backups::folder::founding::Beginning;
-use crate::backups::folder::notes::{SavedRole, SeedState};
+use crate::backups::folder::notes::SavedRole;
 use crate::backups::folder::{self, FetchError, Saved};
 use crate::backups::place::{Place, Places, Spool};
 use crate::backups::{self, Content};
@@ -17,7 +17,7 @@ use crate::config::{Config, Seeding};
 use crate::env::{Env, run_blocking, simulated};
 use crate::identity::ClusterId;
 use crate::limits;
-use crate::mvcc::Revision;
+use crate::membership::Objection;
 use crate::mvcc::restore::RestoreMode;
 use crate::mvcc::role::{NO_SOURCE, RoleChange};
 
@@ -44,10 +44,8 @@ pub(super) struct Seed {
     /// Notified when this member wants to found a cluster.
     wanted: Notify,
     progress: Mutex<Progress>,
-    /// Cancelled when the first attempt has succeeded.
-    fetched: CancellationToken,
-    /// The state with which this member has founded its cluster.
-    used: OnceLock<SeedState>,
+    /// Highest revision in the folder of this member's backups. Clients may have seen it.
+    own_highest: AtomicI64,
 }
 
 enum Progress {
@@ -64,8 +62,6 @@ enum Progress {
 /// The content of a seed, and how it is loaded.
 pub(super) struct Opened {
     pub(super) content: Box<dyn Content>,
-    /// The state that the content holds; `None` if there was no backup.
-    state: Option<SeedState>,
     /// Revision above which a jump begins, if that is not the content's.
     pub(super) jumps_from: Option<i64>,
     pub(super) mode: RestoreMode,
@@ -81,7 +77,7 @@ impl Opened {
     pub(super) fn empty(text: String, is_standby: bool) -> Self {
         let mode = if is_standby { RestoreMode::Follow(NO_SOURCE) } else { RestoreMode::Exact };
         let content = Box::new(backups::Empty::default());
-        Self { content, state: None, jumps_from: None, mode, parent: None, role: None, text }
+        Self { content, jumps_from: None, mode, parent: None, role: None, text }
     }
 }
 
@@ -103,8 +99,7 @@ impl Seed {
             env: env.clone(),
             quota,
             wanted: Notify::new(),
-            fetched: CancellationToken::new(),
-            used: OnceLock::new(),
+            own_highest: AtomicI64::new(0),
         })
     }
 
@@ -113,21 +108,16 @@ impl Seed {
     }
 
     /// Returns why the cluster cannot be founded yet. The first call begins to fetch the backup.
-    pub(super) fn missing(&self) -> Option<String> {
-        match &*self.progress.lock() {
+    pub(super) fn missing(&self) -> Option<Objection> {
+        let (why, hint) = match &*self.progress.lock() {
             Progress::Fetching => {
                 self.wanted.notify_one();
-                Some(format!("{} is being fetched", self.place))
+                (format!("{} is being fetched", self.place), "")
             }
-            Progress::Failed(why) => Some(why.clone()),
-            Progress::Ready(_) | Progress::Used => None,
-        }
-    }
-
-    /// Returns what an operator can do, if the backup could not be fetched.
-    pub(super) fn hint(&self) -> Option<String> {
-        matches!(*self.progress.lock(), Progress::Failed(_))
-            .then(|| "correct --seed, or the access to it".into())
+            Progress::Failed(why) => (why.clone(), "correct --seed, or the access to it"),
+            Progress::Ready(_) | Progress::Used => return None,
+        };
+        Some(Objection { waiting_for: format!("its seed: {why}"), hint: hint.into() })
     }
 
     /// Returns whether the seed is the folder of this member's backups.
@@ -136,49 +126,27 @@ impl Seed {
     }
 
     /// Returns whether the settings select a time, a revision or a history in a folder.
-    pub(super) fn is_selected(&self) -> bool {
+    fn is_selected(&self) -> bool {
         self.settings.wanted != folder::Wanted::default()
-    }
-
-    /// Waits until the backup is fetched, and returns what a cluster would begin with; `None` once one has.
-    pub(super) async fn beginning(&self) -> Option<Beginning> {
-        self.wanted.notify_one();
-        self.fetched.cancelled().await;
-        let Progress::Ready(opened) = &*self.progress.lock() else { return None };
-        Some(match opened.state {
-            Some(state) if self.is_selected() => Beginning::Selected(state),
-            Some(state) if state.revision > Revision::EMPTY_STORE => Beginning::Whole(state),
-            _ => Beginning::Empty,
-        })
     }
 
     /// Lets a jump begin above a revision that clients may have seen, if the usual jump may not pass it.
     pub(super) fn jump_above(&self, revision: i64) {
-        if let Progress::Ready(opened) = &mut *self.progress.lock()
-            && opened.mode == RestoreMode::Rewrite
-            && revision.saturating_sub(opened.content.head().revision)
-                >= i64::from(limits::RECOVERY_REVISIONS / 2)
-        {
-            opened.jumps_from = Some(revision);
-        }
-    }
-
-    /// Returns the state with which this member has founded its cluster.
-    pub(super) fn used(&self) -> Option<SeedState> {
-        self.used.get().copied()
+        self.own_highest.fetch_max(revision, Ordering::Relaxed);
     }
 
     /// Returns the content, once. It must have been fetched.
     pub(super) fn open(&self) -> Result<Opened, String> {
-        match std::mem::replace(&mut *self.progress.lock(), Progress::Used) {
-            Progress::Ready(opened) => {
-                if let Some(state) = opened.state {
-                    self.used.get_or_init(|| state);
-                }
-                Ok(*opened)
-            }
-            Progress::Fetching | Progress::Failed(_) | Progress::Used => Err("it was not fetched".into()),
+        let Progress::Ready(mut opened) = std::mem::replace(&mut *self.progress.lock(), Progress::Used)
+        else {
+            return Err("it was not fetched".into());
+        };
+        let highest = self.own_highest.load(Ordering::Relaxed);
+        let lead = highest.saturating_sub(opened.content.head().revision);
+        if opened.mode == RestoreMode::Rewrite && lead >= i64::from(limits::RECOVERY_REVISIONS / 2) {
+            opened.jumps_from = Some(highest);
         }
+        Ok(*opened)
     }
 
     /// Fetches the backup when it is wanted, and again after each failure, until `closing`. Notifies `ready` when it has it.
@@ -191,7 +159,6 @@ impl Seed {
                 *self.progress.lock() = Progress::Failed(why);
                 tokio::time::sleep(limits::SEED_RETRY).await;
             }
-            self.fetched.cancel();
             ready.notify_one();
         };
         tokio::select! {
@@ -200,8 +167,8 @@ impl Seed {
         }
     }
 
-    /// Makes one attempt to fetch the backup. A failure keeps the result of an earlier attempt.
-    pub(super) async fn fetch(&self) -> Result<(), String> {
+    /// Makes one attempt to fetch the backup.
+    async fn fetch(&self) -> Result<(), String> {
         let settings @ Seeding { wanted, may_be_empty, is_standby, .. } = self.settings;
         let now = self.env.clock.unix_millis();
         // Each attempt reads the keys again, so a corrected file needs no restart.
@@ -288,14 +255,5 @@ fn open(saved: &Saved, place: &Place, settings: Seeding) -> Result<Opened, Strin
         following.unwrap_or_default()
     );
     let parent = saved.cluster().map_err(|error| error.to_string())?;
-    let cluster = saved.origin.map(|origin| origin.writer).or(parent).unwrap_or_default();
-    Ok(Opened {
-        content,
-        state: Some(SeedState { cluster, revision }),
-        jumps_from: None,
-        mode,
-        parent,
-        role,
-        text,
-    })
+    Ok(Opened { content, jumps_from: None, mode, parent, role, text })
 }

@@ -29,8 +29,8 @@ use crate::env::kubernetes::Kubernetes;
 use crate::error::StartError;
 use crate::limits;
 use crate::membership::{
-    Journal, JournalKeeper, LeaderPreference, MembershipService, Operator, Outlook, Publisher, Reconciler,
-    SizeKeeper, SizeSource, StartState, Starter, StarterConfig,
+    Journal, JournalKeeper, LeaderPreference, MembershipService, Operator, Outlook, Own, Publisher,
+    Reconciler, SizeKeeper, SizeSource, StartState, Starter, StarterConfig,
 };
 use crate::metrics::Metrics;
 use crate::proto::peer::membership_server::MembershipServer;
@@ -140,7 +140,7 @@ impl Base {
     ) -> StarterConfig {
         let (Self { config, place, .. }, size) = (self, size_keeper.size.subscribe());
         StarterConfig {
-            own: place.own.clone(),
+            own: Own { has_root_password: config.root_password_file.is_some(), ..place.own.clone() },
             expected: place.expected,
             named: place.named.clone(),
             outlook: Outlook {
@@ -323,7 +323,7 @@ impl Instance {
             disk.set_seed(seed.clone());
             self.spawn(Task::Seed, seed.run(starter.wake(), closing()));
         }
-        self.guard_own_backups(&mut starter);
+        self.guard_founding(&mut starter);
         self.compare_with_backups();
         self.spawn(Task::Starter, starter.run(closing()));
         self.spawn(Task::Runner, runner.run(Drain::of(self), closing()));

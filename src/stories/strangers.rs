@@ -100,6 +100,30 @@ async fn a_member_joins_only_when_the_list_of_the_leader_names_it() {
 }
 
 #[apply(story!)]
+async fn members_with_a_root_password_refuse_a_founder_without_one_but_no_existing_cluster() {
+    let (mut cluster, password) = (Cluster::new(3), password_file());
+    for member in 0..3 {
+        let config = &mut cluster.configs[member];
+        config.root_password_file = (member == 2).then(|| password.path().into());
+        config.internal.peer_network_protected = true;
+        cluster.launch(member).await;
+    }
+    advance(A_WHILE).await;
+    for member in 0..3 {
+        let waits = problem(&cluster, member, Code::NeedsOperator).expect("a cluster was founded");
+        assert!(waits.next_step.contains("--root-password-file"), "{waits:?}");
+    }
+
+    cluster.stop(2).await;
+    cluster.configs[2].root_password_file = None;
+    cluster.start_again(2).await;
+    cluster.stop(2).await;
+    cluster.hosts[2].files.remove_dir_all("/data".as_ref()).unwrap();
+    restart_with(&mut cluster, 2, &password).await;
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn an_open_peer_port_prevents_a_founding_with_users_but_no_repair() {
     let (mut cluster, password) = (Cluster::new(3), password_file());
     for member in 0..3 {

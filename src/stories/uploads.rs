@@ -147,6 +147,15 @@ impl Folder {
         cluster
     }
 
+    /// Starts such members with the request of `setstone bootstrap --yes`, and waits until they serve.
+    pub(super) async fn start_behind(&self, size: u16, change: impl Fn(&mut Config)) -> Cluster {
+        let mut cluster = self.prepare(size, change);
+        crate::env::Files::create_dir_all(&cluster.hosts[0].files, "/data".as_ref()).unwrap();
+        bootstrap(&cluster);
+        cluster.start_all().await;
+        cluster
+    }
+
     /// Starts the first cluster of the folder, and waits for its first backup.
     pub(super) async fn found(&self, size: u16, change: impl Fn(&mut Config)) -> Cluster {
         let cluster = self.start(size, change).await;

@@ -35,7 +35,10 @@ fn a_cluster_from_a_saved_file_is_an_heir_and_learns_of_newer_writes() {
     member.must(&format!("snapshot save {file}"));
     folder.reaches(write(&member, "put a newer"));
     drop(member);
-    let heir = folder.member(&["--seed", &file]);
+    let volume = folder.beside("heir");
+    std::fs::create_dir(&volume).unwrap();
+    assert_eq!(code(&output(&["bootstrap", "--yes", "--data-dir", &volume])), 0);
+    let heir = folder.member_on("heir", &["--seed", &file]);
     folder.reaches(write(&heir, "put a heir"));
     assert_eq!(folder.restored(&[]), "heir");
     until("an event", || heir.must("events").contains("revision 3 instead of 2").then_some(()));

@@ -325,12 +325,16 @@ fn the_credentials_in_urls() {
 #[test]
 fn the_log_and_the_admin_port_of_a_member_whose_backups_fail() {
     let scene = Scene::new();
-    let line = "serve --memory --backup-to=gs://b/x GOOGLE_APPLICATION_CREDENTIALS=%";
-    let member = Member::start_as(&mut scene.command(line, &account(&pem())));
+    let line = "serve --data-dir d --backup-to=gs://b/x GOOGLE_APPLICATION_CREDENTIALS=%";
+    let member = Member::from(harness::Member::spawn(&mut scene.command(line, &account(&pem()))));
     let page = |path| member.process.http(path).body;
-    until("the problem", || page("/status").contains("backups_fail").then_some(()));
-    let pages = ["/status", "/pods", "/events", "/metrics"].map(page).concat();
-    for said in [pages, member.stop()] {
+    let pages_with = |problem| {
+        until(problem, || page("/status").contains(problem).then_some(()));
+        ["/status", "/pods", "/events", "/metrics"].map(page).concat()
+    };
+    let waiting = pages_with("needs_operator");
+    harness::command::succeeds(&mut scene.command("bootstrap --yes --data-dir d", ""));
+    for said in [waiting, pages_with("backups_fail"), member.stop()] {
         assert!(
             said.contains("GOOGLE_APPLICATION_CREDENTIALS=<not shown") && !said.contains(SECRET),
             "{said}"

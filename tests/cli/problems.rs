@@ -23,7 +23,11 @@ fn a_problem_shows_on_both_ports_in_the_gauge_and_for_the_page_until_it_ends() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path().join("secret-folder");
     std::fs::write(&folder, "no folder").unwrap();
-    let member = Member::start(&["--memory", "--bcrypt-cost", "4", "--backup-to", folder.to_str().unwrap()]);
+    let data = root.path().join("data").display().to_string();
+    std::fs::create_dir(&data).unwrap();
+    assert_eq!(code(&output(&["bootstrap", "--yes", "--data-dir", &data])), 0);
+    let member =
+        Member::start(&["--data-dir", &data, "--bcrypt-cost", "4", "--backup-to", folder.to_str().unwrap()]);
     let gauge = || member.process.metric(r#"setstone_problems{code="backups_fail",severity="warning"}"#);
     let ports = [["--admin", &member.admin], ["--endpoints", &member.endpoint]];
     for port in &ports {

@@ -75,15 +75,13 @@ async fn blank_pods_found_a_cluster_beside_other_claims_only_on_command() {
     let world = World::begin(&seed, |options| attach(volumes.path(), options, 3)).await;
     for ordinal in 0..3 {
         let claims = "data-setstone-3, data-setstone-4, data-setstone-5";
-        let waits = status_with(&world, ordinal, |status| status.start.decided.contains(claims)).await;
-        assert!(
-            !waits.ready
-                && waits
-                    .start
-                    .hint
-                    .unwrap()
-                    .contains("`kubectl exec setstone-0 -- setstone bootstrap --yes`")
-        );
+        // The command comes once the lowest founder knows all its objections.
+        let command = "`kubectl exec setstone-0 -- setstone bootstrap --yes`";
+        let names_command = |hint: &str| hint.contains(command);
+        let waits =
+            status_with(&world, ordinal, |status| status.start.hint.as_deref().is_some_and(names_command))
+                .await;
+        assert!(!waits.ready && waits.start.decided.contains(claims), "{:?}", waits.start);
         assert_eq!(world.metric(ordinal, "setstone_needs_operator").await, Some(1.0));
     }
     succeeds(setstone(&["bootstrap", "--yes", "--data-dir"]).arg(world.file("setstone-0")));

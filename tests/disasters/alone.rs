@@ -3,6 +3,7 @@
 use harness::disasters::blocks;
 use harness::waiting::until;
 
+use super::aftermath::lose_all;
 use super::member::{Member, SERVE, cluster};
 
 const TITLE: &str = "Members that started alone";
@@ -46,7 +47,9 @@ async fn members_that_refuse_their_disks_become_one_cluster() {
     start_alone(&mut members, "env -u SETSTONE_PEERS -u SETSTONE_ORDINAL setstone serve").await;
     members.iter_mut().for_each(|member| member.spawn(SERVE));
     logs(&members[1], "refusing the disk").await;
+    members.iter_mut().for_each(Member::upload);
     unite(&mut members, [SERVE; 3]).await;
+    lose_all(&mut members, SERVE).await;
 }
 
 #[tokio::test]

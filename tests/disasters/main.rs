@@ -9,12 +9,17 @@
     missing_docs
 )]
 
+mod aftermath;
 mod alone;
 mod member;
+mod migrations;
 mod password;
 mod quarantine;
 mod restarts;
 
+use std::slice::from_mut;
+
+use aftermath::{BEHIND, lose_all, uploaded};
 use age::secrecy::ExposeSecret as _;
 use harness::disasters::{blocks, sections};
 use harness::waiting::until;
@@ -46,14 +51,6 @@ fn every_start_on_the_page_keeps_the_backups() {
     }
 }
 
-/// Waits until the backups reach the member's revision, and returns a time after that.
-async fn uploaded(member: &Member) -> String {
-    let revision = member.revision();
-    let export = format!(r#"setstone snapshot export "$BACKUPS" probe.db --plain --at {revision}"#);
-    until("the upload", async || member.run(&export).ok()).await;
-    member.succeeds("date -u +%Y-%m-%dT%H:%M:%S.%3NZ").trim().to_owned()
-}
-
 /// Starts a member as the page advises.
 async fn with_backups(root: &std::path::Path, encrypts: bool) -> Member {
     let ([serve, list], [mut member]) = (blocks("Before it happens"), cluster(root));
@@ -80,12 +77,14 @@ async fn with_backups(root: &std::path::Path, encrypts: bool) -> Member {
 async fn the_cause_of_a_full_or_slow_store_is_found_and_limited() {
     let root = tempfile::tempdir().unwrap();
     let ([fills, loads, limit], [mut member]) = (blocks("A full or slow store"), cluster(root.path()));
+    member.upload();
     member.start(SERVE).await;
     member.succeeds("setstone put /app/calm/1 x; for n in 1 2 3; do setstone put /app/busy/1 $n; done");
     assert!(member.succeeds(&fills).contains("/app/busy/1"));
     assert!(member.succeeds(&loads).contains("/app/busy/"));
     member.set("PREFIX", "/app/busy/");
     assert!(member.succeeds(&limit).contains("/app/busy/"));
+    lose_all(from_mut(&mut member), SERVE).await;
 }
 
 const KEYS: [&str; 3] = ["config/a", "config/b", "other"];
@@ -111,6 +110,8 @@ async fn a_wrong_delete_is_undone() {
     assert_eq!(member.values(KEYS), ["1", "1", "1"]);
     member.succeeds("setstone snapshot restore present.db --yes");
     assert_eq!(member.values(KEYS), ["1", "1", "2"]);
+    let [serve, _] = blocks("Before it happens");
+    lose_all(from_mut(&mut member), &serve).await;
 }
 
 #[tokio::test]
@@ -125,7 +126,7 @@ async fn the_commands_for_a_total_loss_work_with_a_key() {
 
 async fn survives_total_losses(encrypts: bool) {
     let root = tempfile::tempdir().unwrap();
-    let [newest, earlier, _, _, export] = blocks("A total loss");
+    let [newest, earlier, bootstrap, _, export] = blocks("A total loss");
     let mut member = with_backups(root.path(), encrypts).await;
     member.succeeds("setstone put other 2");
     let before = member.revision();
@@ -133,17 +134,19 @@ async fn survives_total_losses(encrypts: bool) {
     member.succeeds(&export);
     for (command, other) in [(&newest, "2"), (&earlier, "1"), (&newest, "later")] {
         member.lose();
-        member.start(command).await;
+        member.spawn(command);
+        if *command == earlier {
+            member.fails_with("setstone status", BEHIND).await;
+            member.succeeds(&bootstrap);
+        }
+        member.serves().await;
         assert_eq!(member.values(KEYS), ["1", "1", other]);
         member.has_jumped_from(before);
         // The next loss must not take this.
         member.succeeds("setstone put other later");
         uploaded(&member).await;
     }
-    member.lose();
-    member.spawn(&earlier);
-    member.fails_with("setstone status", "already has an heir").await;
-    member.start(&newest).await;
+    lose_all(from_mut(&mut member), &earlier).await;
     member.succeeds("setstone snapshot restore state.db --yes");
     assert_eq!(member.values(KEYS), ["1", "1", "2"]);
 }
@@ -155,7 +158,7 @@ async fn a_cluster_without_its_seed_starts_empty_only_on_command_and_gets_the_da
     let mut member = with_backups(root.path(), false).await;
     member.lose();
     member.spawn(newest.split_once(" --seed").unwrap().0);
-    member.fails_with("setstone status", "permission to found an empty cluster").await;
+    member.fails_with("setstone status", BEHIND).await;
     member.succeeds(&bootstrap);
     member.serves().await;
     let named = async || {
@@ -217,6 +220,7 @@ async fn a_restarted_survivor_yields_a_backup_and_goes_on_without_a_silent_membe
     assert_eq!(survivor.values(["k"]), ["kept"]);
     until("the request is gone", async || survivor.run(r#"test ! -e "$DATA/request""#).ok()).await;
     assert!(!survivor.log().contains("discarded"), "{}", survivor.log());
+    lose_all(&mut members, &serve).await;
 }
 
 #[tokio::test]
@@ -240,9 +244,12 @@ async fn a_survivor_that_lagged_says_that_the_backups_are_newer() {
 #[tokio::test]
 async fn volumes_from_different_moments_end_with_the_newest_one() {
     let root = tempfile::tempdir().unwrap();
-    let [save, seed] = blocks("Volumes from different moments");
+    let [save, seed, bootstrap] = blocks("Volumes from different moments");
     let mut members = cluster::<3>(root.path());
-    start_all(&mut members, SERVE).await;
+    // The folder gets only the first full backup, which is older than the volumes.
+    members[0].succeeds("mkdir backups");
+    start_all(&mut members, "setstone serve --backup-to backups").await;
+    until("a backup", async || members[0].run("setstone snapshot status backups").ok()).await;
     for at in [0, 2, 1] {
         members[at].succeeds(&format!("setstone put k on-{at}"));
         members[at].kill();
@@ -258,13 +265,15 @@ async fn volumes_from_different_moments_end_with_the_newest_one() {
     let field = |name| said.lines().filter_map(move |line| line.strip_prefix(name));
     let saved = field("Snapshot saved at ").zip(field("Revision "));
     let (newest, _) = saved.max_by_key(|(_, revision)| revision.parse::<i64>().unwrap()).unwrap();
-    members[0].succeeds("mkdir backups");
     for member in &mut members {
         member.set("NEWEST", newest);
         member.set("BACKUPS", "backups");
+        member.spawn(&seed);
     }
-    start_all(&mut members, &seed).await;
+    members[2].fails_with("setstone status", BEHIND).await;
+    members[0].succeeds(&bootstrap);
+    members[0].serves().await;
     assert_eq!(members[0].values(["k"]), ["on-1"]);
     members[0].has_jumped_from(before);
-    uploaded(&members[0]).await;
+    lose_all(&mut members, &seed).await;
 }

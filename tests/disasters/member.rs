@@ -65,6 +65,15 @@ impl Member {
         self.variables.insert(name, value.into());
     }
 
+    /// Gives every later start automatic backups to `$BACKUPS`, but no seed.
+    pub fn upload(&mut self) {
+        let folder = self.root.join("backups");
+        fs::create_dir_all(&folder).unwrap();
+        self.set("BACKUPS", folder.to_str().unwrap());
+        self.settings.insert("SETSTONE_BACKUP_TO", self.variables["BACKUPS"].clone());
+        self.settings.insert("SETSTONE_BACKUP_CHANGES", "true".into());
+    }
+
     pub fn peer(&self) -> &str {
         &self.settings["SETSTONE_LISTEN_PEER"]
     }

@@ -3,7 +3,8 @@
 use harness::disasters::blocks;
 use harness::waiting::until;
 
-use super::member::cluster;
+use super::aftermath::lose_all;
+use super::member::{Member, cluster};
 
 const WITH_USERS: &str = "setstone serve --root-password-file first-password --bcrypt-cost 4";
 
@@ -13,12 +14,12 @@ async fn root_gets_a_new_password_through_one_member() {
     let root = tempfile::tempdir().unwrap();
     let [certificate, serve, change] = blocks("A lost root password");
     let mut members = cluster::<3>(root.path());
-    members[0].succeeds("mkdir backups; echo lost > first-password");
+    members.iter_mut().for_each(Member::upload);
+    members[0].succeeds("echo lost > first-password");
     members.iter_mut().for_each(|member| member.spawn(WITH_USERS));
     let [rescuer, other, _] = &mut members;
     until("a write", async || other.run("setstone --user root:lost put k kept").ok()).await;
 
-    rescuer.set("BACKUPS", "backups");
     rescuer.succeeds(&certificate);
     rescuer.spawn(&serve);
     until("the change", async || rescuer.run(&change).ok()).await;
@@ -29,4 +30,7 @@ async fn root_gets_a_new_password_through_one_member() {
         assert_eq!(until("a read", async || member.run(get).ok()).await, "kept");
         member.fails_with("setstone --user root:lost get k", "authentication failed").await;
     }
+    let login = members[0].succeeds(r#"printf "root:%s" "$(cat root-password)""#);
+    members.iter_mut().for_each(|member| member.set("SETSTONE_USER", &login));
+    lose_all(&mut members, WITH_USERS).await;
 }

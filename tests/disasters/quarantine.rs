@@ -7,8 +7,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
+use super::aftermath::lose_all;
 use super::blocks;
-use super::member::{SERVE, cluster, start_all};
+use super::member::{Member, SERVE, cluster, start_all};
 
 const SENT: &str = "sent-by-the-client";
 const ALTERED: &str = "changed-on-the-way";
@@ -48,6 +49,7 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
             connections.spawn(alter(link.accept().await.unwrap().0, target.clone()));
         }
     });
+    members.iter_mut().for_each(Member::upload);
     start_all(&mut members, SERVE).await;
     let [sound, _, odd] = &mut members;
     // As a leader it would pass the altered value on to all.
@@ -75,4 +77,5 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
     })
     .await;
     assert_eq!(sound.values(["k"]), [SENT]);
+    lose_all(&mut members, SERVE).await;
 }

@@ -36,3 +36,30 @@ async fn the_last_volume_gives_a_backup_and_continues_alone() {
     assert_eq!(found.unwrap().value, "v");
     assert!(store.put("k", "w").await.unwrap() > revision && directory.cluster().unwrap() != old);
 }
+
+#[tokio::test]
+async fn a_service_starts_behind_its_backups_only_on_request() {
+    let root = tempfile::tempdir().unwrap();
+    let folder = root.path().join("backups");
+    std::fs::create_dir(&folder).unwrap();
+    let start = async |volume: &str| {
+        let builder = Node::builder().set("backup-to", folder.display().to_string());
+        builder.data_dir(root.path().join(volume)).start().await.unwrap()
+    };
+    let lost = start("lost").await;
+    let is_backup = |file: std::fs::DirEntry| file.path().extension().is_some_and(|kind| kind == "snapshot");
+    let has_backup = async || std::fs::read_dir(&folder).unwrap().flatten().any(is_backup).then_some(());
+    harness::waiting::within(PATIENCE, "a backup", has_backup).await;
+    lost.shutdown().await;
+
+    let (node, directory) = (start("new").await, DataDir::new(root.path().join("new")));
+    let waits = async || {
+        let refusal = node.ready(tokio::time::Instant::now()).await.expect_err("it has started");
+        refusal.to_string().contains("behind its backups").then_some(())
+    };
+    harness::waiting::within(PATIENCE, "it waits", waits).await;
+    directory.bootstrap().unwrap();
+    node.ready(tokio::time::Instant::now() + PATIENCE).await.unwrap();
+    assert!(matches!(directory.bootstrap(), Err(Error::Disk(_))));
+    node.shutdown().await;
+}

@@ -12,13 +12,13 @@ use crate::discovery::{AddressBook, Directory, Peer, Speaker};
 use crate::identity::{NodeId, Ordinal};
 use crate::limits;
 use crate::membership::change_rules::admission::{AdmitRefusal, Applicant, check_listed, may_join};
-use crate::membership::ports::backups::Objection;
 use crate::membership::ports::local::{Lead, Local, PrepareLock, PrepareRefusal, Prepared};
 use crate::membership::ports::wire;
 use crate::membership::tasks::journal::Journal;
 use crate::membership::tasks::operator;
 use crate::membership::tasks::reconcile::{Outlook, Retiring};
 use crate::membership::values::facts::Desired;
+use crate::membership::values::objection::Objection;
 use crate::membership::values::own::Own;
 use crate::membership::values::wish::{Update, Wish};
 use crate::proto::peer;
@@ -189,6 +189,7 @@ impl Membership for MembershipService {
             client_urls: self.own.client_urls.clone(),
             connected: self.book.as_ref().map_or_default(|book| wire::whereabouts(book.connected())),
             token: self.own.token.clone(),
+            has_root_password: self.own.has_root_password,
         }))
     }
 

@@ -66,11 +66,6 @@ pub trait Local: Send + Sync {
     fn disk(&self) -> Disk;
     /// Returns what consensus reports now; `None` before it runs.
     fn consensus(&self) -> Option<ConsensusView>;
-    /// Returns why no cluster can be founded yet: the backup that it starts from is not at hand. The first call
-    /// begins to fetch it.
-    fn missing_seed(&self) -> Option<String> {
-        None
-    }
     /// Returns the desired pods that the applied state records.
     fn recorded(&self) -> Option<OrdinalRange> {
         None

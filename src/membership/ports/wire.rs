@@ -114,6 +114,7 @@ pub(in crate::membership) fn described(response: peer::DescribeResponse) -> Resu
         consensus,
         member_name: response.member_name,
         client_urls: response.client_urls,
+        has_root_password: response.has_root_password,
     })
 }
 

@@ -5,6 +5,7 @@ fn full() -> Described {
     let held = Held { vote: Vote { term: 5, node: 7 }, last: LogId { term: 4, index: 90 } };
     let id = NodeId::new(2, 31);
     Described {
+        has_root_password: true,
         disk: Disk {
             what: What::Member,
             ordinal: 2,
@@ -40,6 +41,7 @@ fn full() -> Described {
 
 fn response(of: &Described) -> peer::DescribeResponse {
     peer::DescribeResponse {
+        has_root_password: of.has_root_password,
         objection: None,
         pod: "s-2.p".into(),
         description: Some(description(&of.disk, of.consensus.as_ref())),

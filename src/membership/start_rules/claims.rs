@@ -3,7 +3,6 @@
 //! Blank founders prove nothing about the volume of a pod that does not run. It may hold the cluster.
 
 use super::evidence::all_are_fresh;
-use super::recovery::pod_name;
 use crate::env::kubernetes::Claims;
 use crate::membership::values::action::Action;
 use crate::membership::values::answers::Answers;
@@ -26,14 +25,11 @@ pub(in crate::membership) fn objection(
     if facts.requested.is_none() || is_swapped || !disk.is_fresh() || !all_are_fresh(disk, answers, facts) {
         return None;
     }
-    let peers = answers.pods.iter().map(|(name, asked)| (asked.ordinal, name));
-    let founders = peers.chain([(facts.ordinal, &facts.name)]);
-    let (_, first) = founders.clone().min()?;
+    let founders = answers.pods.values().map(|asked| asked.ordinal).chain([facts.ordinal]);
     let (waiting_for, cure) = match claims {
         None => ("the list of volume claims".into(), "if this lasts, the log says why the list fails"),
         Some(claims) => {
-            let is_answered =
-                |claimed: u32| founders.clone().any(|(ordinal, _)| u32::from(ordinal) == claimed);
+            let is_answered = |claimed: u32| founders.clone().any(|ordinal| u32::from(ordinal) == claimed);
             let others: Vec<_> =
                 claims.iter().filter(|(_, of)| !is_answered(**of)).map(|(name, _)| name).collect();
             let more = match others.len() {
@@ -50,10 +46,6 @@ pub(in crate::membership) fn objection(
             )
         }
     };
-    let hint = format!(
-        "{cure}. To found a new cluster all the same, and delete no claim: `kubectl exec {} -- setstone bootstrap --yes`",
-        pod_name(first)
-    );
     // The pods of those claims may be running behind the service.
-    Some(Action::Wait { waiting_for, hint: Some(hint), ask_service: true })
+    Some(Action::Wait { waiting_for, hint: Some(cure.into()), ask_service: true })
 }

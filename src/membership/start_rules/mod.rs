@@ -7,10 +7,12 @@
 //! * `wait`: what a pod waits for, and which command helps
 //! * `start`: the start table
 //! * `claims`: volume claims that forbid a first bootstrap
+//! * `objections`: all that the lowest founder objects to, as one message
 
 pub(super) mod claims;
 pub(super) mod evidence;
 pub(super) mod marks;
+pub(super) mod objections;
 pub(super) mod recovery;
 pub(super) mod resume;
 pub(super) mod start;

@@ -71,7 +71,7 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
         }
         Service::NotUsed | Service::Listed if answers.pods.is_empty() => wait(
             "permission to found a cluster alone: the volume is empty, and may replace a lost one".into(),
-            Some("if it is new, or its data is gone for good: setstone bootstrap"),
+            Some("make sure that the volume is new, or that no other volume has the data"),
             false,
         ),
         Service::NotUsed | Service::Listed => wait(

@@ -2,7 +2,6 @@
 //!
 //! * `asking`: the questions to peers
 //! * `founding`, `joining`: one attempt to found a cluster, or to be admitted
-//! * `objections`: what the founders say while backups stand in their way
 //! * `original`: whether this disk is a copy whose original still runs
 //! * `start_state`: what the starter reports
 //! * `starter`: asks, decides and acts
@@ -10,7 +9,6 @@
 pub(super) mod asking;
 pub(super) mod founding;
 pub(super) mod joining;
-mod objections;
 mod original;
 pub(super) mod start_state;
 pub(super) mod starter;

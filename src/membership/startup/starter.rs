@@ -17,7 +17,6 @@ use tokio_util::sync::CancellationToken;
 use super::asking::{Asking, Outcome};
 use super::founding;
 use super::joining;
-use super::objections;
 use super::original;
 use super::start_state::{StartState, Step, describe, log_state};
 use crate::discovery::{Directory, PeerChannels};
@@ -25,11 +24,12 @@ use crate::env::Random;
 use crate::identity::{ClusterId, NodeId, Request};
 use crate::limits;
 use crate::membership::peers::service::MembershipService;
-use crate::membership::ports::backups::{BackupCheck, Clearance, Objection};
+use crate::membership::ports::founding::FoundingCheck;
 use crate::membership::ports::local::{Lead, Local, PrepareGuard, PrepareLock, is_led};
 use crate::membership::probes::needed::{KnownSet, Needed, missing};
 use crate::membership::start_rules::claims;
 use crate::membership::start_rules::evidence::peers_to_ask;
+use crate::membership::start_rules::objections;
 use crate::membership::start_rules::recovery::{self, Site};
 use crate::membership::start_rules::start::decide;
 use crate::membership::start_rules::wait::quorum_hint;
@@ -40,6 +40,7 @@ use crate::membership::values::action::{Action, Founder};
 use crate::membership::values::answers::Answers;
 use crate::membership::values::disk::{Disk, What};
 use crate::membership::values::facts::{Desired, Facts};
+use crate::membership::values::objection::Objection;
 use crate::membership::values::own::Own;
 use crate::membership::values::text::list;
 
@@ -103,7 +104,7 @@ pub struct Starter {
     removed: Option<String>,
     /// The request of an administrator, and when this process first read it.
     pending: Option<(Request, Instant)>,
-    backup_check: Option<Arc<dyn BackupCheck>>,
+    founding_check: Option<Arc<dyn FoundingCheck>>,
     /// Why this pod does not found the cluster although all founders have answered. Its peers show that too.
     objection: watch::Sender<Option<Objection>>,
 }
@@ -140,7 +141,7 @@ impl Starter {
             broke_off: None,
             removed: None,
             pending: None,
-            backup_check: None,
+            founding_check: None,
             objection: watch::Sender::new(None),
             config,
         };
@@ -165,9 +166,9 @@ impl Starter {
         }
     }
 
-    /// Sets the folder of backups that must allow a first bootstrap.
-    pub(crate) fn set_backup_check(&mut self, check: Arc<dyn BackupCheck>) {
-        self.backup_check = Some(check);
+    /// Sets what must allow a first bootstrap, beside the peers and the `StatefulSet`.
+    pub(crate) fn set_founding_check(&mut self, check: Arc<dyn FoundingCheck>) {
+        self.founding_check = Some(check);
     }
 
     /// Returns the signal that makes the starter decide again at once.
@@ -233,21 +234,12 @@ impl Starter {
         let answers = asking.answers(now);
         // Only the lowest pod founds the cluster. The others go on naming it.
         let is_lowest = answers.pods.values().all(|asked| asked.ordinal >= facts.ordinal);
-        let is_allowed = is_lowest && request == Some(Request::Bootstrap {});
-        let mut objection = None;
-        let action = match &self.removed {
-            Some(reason) => Action::Stop { reason: reason.clone() },
+        let is_requested = is_lowest && request == Some(Request::Bootstrap {});
+        let (action, objection) = match &self.removed {
+            Some(reason) => (Action::Stop { reason: reason.clone() }, None),
             // A process that has closed the lock founds no cluster.
-            None if guard.is_closed() || is_allowed => decide(&disk, &answers, &facts),
-            None => {
-                let claims = size.volumes.as_ref().map(|volumes| &volumes.claims);
-                claims::objection(&disk, &answers, &facts, claims)
-                    .or_else(|| {
-                        objection = self.objection_of_backups(&disk, &answers, &facts, asking);
-                        objection.clone().map(objections::wait)
-                    })
-                    .unwrap_or_else(|| decide(&disk, &answers, &facts))
-            }
+            None if guard.is_closed() => (decide(&disk, &answers, &facts), None),
+            None => self.decide_or_object(&disk, &answers, &facts, &size, asking, is_requested),
         };
         self.objection.send_replace(objection.filter(|_| is_lowest));
         let is_ready = self.config.ready.as_ref().is_some_and(|ready| *ready.borrow());
@@ -262,13 +254,7 @@ impl Starter {
         if self.state.borrow().step == Step::Wait && now >= self.no_attempt_before {
             match &action {
                 Action::Bootstrap { coordinator, founders } if *coordinator == self.own.ordinal => {
-                    match self.local.missing_seed() {
-                        None if self.may_found(is_allowed) => {
-                            self.found(asking, &disk, founders, &answers, action.clone()).await;
-                        }
-                        None => {}
-                        Some(reason) => self.broke_off = Some(reason),
-                    }
+                    self.found(asking, &disk, founders, &answers, action.clone()).await;
                 }
                 Action::Join { cluster, leader } | Action::Rejoin { cluster, leader } => {
                     self.join(asking, *cluster, *leader, &answers).await;
@@ -283,35 +269,47 @@ impl Starter {
         now + self.interval(asking).min(limits::HELLO_INTERVAL_LEADERLESS)
     }
 
-    fn clearance(&self) -> Clearance {
-        self.backup_check.as_ref().map_or(Clearance::Granted, |check| check.clearance())
-    }
-
-    /// Returns whether the backups allow a first bootstrap now. `is_allowed` tells whether an operator has requested it.
-    fn may_found(&self, is_allowed: bool) -> bool {
-        match self.clearance() {
-            Clearance::Pending => false,
-            Clearance::Refused(_) => is_allowed,
-            Clearance::Granted => true,
-        }
-    }
-
-    /// Returns why the backups forbid the first bootstrap that is due, as its coordinator has found.
-    fn objection_of_backups(
+    /// Applies the start table, unless the lowest founder objects to the first bootstrap. Returns that objection too.
+    /// `is_requested` tells whether an operator has run `setstone bootstrap` for this pod.
+    fn decide_or_object(
         &self,
         disk: &Disk,
         answers: &Answers,
         facts: &Facts,
+        size: &Size,
         asking: &Asking,
+        is_requested: bool,
+    ) -> (Action, Option<Objection>) {
+        let claims = size.volumes.as_ref().map(|volumes| &volumes.claims);
+        let of_claims = claims::objection(disk, answers, facts, claims).filter(|_| !is_requested);
+        let of_table = decide(disk, answers, facts);
+        let if_requested = self.facts(size, Instant::now(), Some(&Request::Bootstrap {}));
+        let objection = match decide(disk, answers, &if_requested) {
+            Action::Bootstrap { coordinator, .. } if coordinator == self.own.ordinal => {
+                self.own_objection(answers, of_claims.iter().chain([&of_table]), is_requested)
+            }
+            Action::Bootstrap { coordinator, .. } => asking.objection_of(coordinator),
+            _ => None,
+        };
+        let action = of_claims.unwrap_or(of_table);
+        let ask_service = matches!(action, Action::Wait { ask_service: true, .. });
+        (objection.clone().map_or(action, |objection| objections::wait(objection, ask_service)), objection)
+    }
+
+    /// Returns all that this pod, the lowest founder, objects to. `waits` are its actions without an operator's request.
+    fn own_objection<'a>(
+        &self,
+        answers: &Answers,
+        waits: impl Iterator<Item = &'a Action>,
+        is_requested: bool,
     ) -> Option<Objection> {
-        // One request allows both, so a pod that is alone must name the backups before it asks for its permission.
-        let permitted = Facts { may_found_alone: true, ..facts.clone() };
-        let Action::Bootstrap { coordinator, .. } = decide(disk, answers, &permitted) else { return None };
-        if coordinator != self.own.ordinal {
-            return asking.objection_of(coordinator);
-        }
-        let Clearance::Refused(objection) = self.clearance() else { return None };
-        Some(objections::with_bootstrap(objection, &self.own.name, &self.site))
+        let mut obstacles = Vec::from_iter(objections::lacking_password(&self.own, answers));
+        obstacles.extend(waits.filter_map(objections::lacking_request));
+        obstacles.extend(self.founding_check.iter().flat_map(|check| check.obstacles()));
+        let command = self.local.directory().and(objections::command(&self.own.name, &self.site));
+        // The seed is fetched last, so that it is not older than the operator's decision.
+        objections::joined(obstacles, is_requested, command.as_deref())
+            .or_else(|| self.founding_check.as_ref()?.missing_seed())
     }
 
     /// Returns the step of `node` that carries out an action. Closes the lock if this process is about to

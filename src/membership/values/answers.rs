@@ -32,6 +32,8 @@ pub struct Described {
     pub member_name: String,
     /// URLs at which clients reach the pod.
     pub client_urls: Vec<String>,
+    /// Whether the pod's settings have a root password.
+    pub has_root_password: bool,
 }
 
 impl Described {

@@ -4,6 +4,7 @@
 //! * `disk`, `answers`, `facts`: what a pod knows from its disk, from its peers, and from elsewhere
 //! * `own`: how a pod presents itself to its peers
 //! * `action`: what a pod does at its start
+//! * `objection`: why the founders of a cluster wait
 //! * `leading`, `wish`: the leader's view and changes; the changes that clients request
 
 pub(super) mod action;
@@ -11,6 +12,7 @@ pub(super) mod answers;
 pub(super) mod disk;
 pub(super) mod facts;
 pub(super) mod leading;
+pub(super) mod objection;
 pub(super) mod own;
 pub(super) mod text;
 pub(super) mod wish;

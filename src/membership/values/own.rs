@@ -23,6 +23,8 @@ pub struct Own {
     /// Token that separates independent first bootstraps (`--initial-cluster-token`); empty in a
     /// `StatefulSet`.
     pub token: String,
+    /// Whether this pod's settings have a root password.
+    pub has_root_password: bool,
 }
 
 impl Own {
@@ -52,6 +54,7 @@ impl Own {
             client_urls,
             reachable_at: ip.map(|ip| SocketAddr::new(ip, own.port)),
             token: String::new(),
+            has_root_password: false,
         }
     }
 }

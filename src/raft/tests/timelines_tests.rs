@@ -26,7 +26,6 @@ async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
         Some(Backups { to: "/backups".parse().unwrap(), every: Duration::from_hours(1), keep: 1 });
     let volume = Volume { files: env.files.clone(), tasks: env.tasks.clone(), directory: "/backups".into() };
     let surroundings = Surroundings {
-        seeded_from: None,
         key_holders: std::sync::Arc::new(std::collections::BTreeSet::new),
         places: Places::new(env.files, env.tasks.clone()),
         clock: env.clock,

@@ -1,13 +1,15 @@
-//! A new cluster gives up no earlier backup unasked, and an outage of the folder stops no first installation.
+//! A new cluster never starts behind its backups, unless an operator requests that.
 
 use super::*;
 use crate::world::{apply, story};
 
 /// Longer than every patience of a founder.
 const LONG: Duration = Duration::from_secs(30);
-/// The longest delay of a founding without a seed.
-const PROMISE: Duration = Duration::from_secs(10);
+const BEHIND: &str = "permission to start behind its backups";
+const UNLISTED: &str = "the list of its own backups";
 const BOOTSTRAP: &str = "`setstone bootstrap --yes --data-dir /data`";
+
+type Change<'a> = &'a dyn Fn(&mut Config);
 
 /// Returns the folder of a lost cluster whose key `a` was "old" at revision 2, "bad" at 3, and "newest" at 4.
 async fn after_total_loss() -> Folder {
@@ -87,22 +89,36 @@ async fn all_members_wait_beside_their_backups_until_an_operator_allows_an_empty
 }
 
 #[apply(story!)]
-async fn a_wrong_seed_founds_nothing_until_it_has_a_backup() {
+async fn another_seed_is_fetched_only_after_the_request() {
     let folder = after_total_loss().await;
-    let cluster = waiting(&folder, 1, seeded_from_other_folder, "has backups").await;
+    let cluster = waiting(&folder, 1, seeded_from_other_folder, BEHIND).await;
     save_to_other_folder(&folder).await;
+    advance(LONG).await;
+    assert!(!cluster.status(0).serving);
+    bootstrap(&cluster);
     cluster.serves(0).await;
     assert_eq!(value(&cluster).await.as_deref(), Some("newest"));
 }
 
 #[apply(story!)]
-async fn a_wrong_seed_waits_for_the_list_of_the_own_folder() {
-    let folder = Folder::new();
-    let unlisted = |config: &mut Config| {
-        seeded_from_other_folder(config);
-        settings(config).to = "/not/mounted".parse().unwrap();
-    };
-    waiting(&folder, 1, unlisted, "the list of its own backups").await;
+async fn a_request_replaces_no_missing_seed_and_outlasts_a_restart() {
+    let folder = after_total_loss().await;
+    let missing = |config: &mut Config| config.seed = Some("s3://backups/other/saved.db".parse().unwrap());
+    let mut cluster = waiting(&folder, 3, missing, BEHIND).await;
+    bootstrap(&cluster);
+    advance(LONG).await;
+    for member in 0..3 {
+        let status = cluster.status(member);
+        assert!(!status.serving && status.start.decided.contains("its seed"), "{:?}", status.start);
+        assert_eq!(status.start.hint.as_deref(), Some("correct --seed, or the access to it"));
+    }
+    cluster.crash(0).await;
+    save_to_other_folder(&folder).await;
+    cluster.start_again(0).await;
+    assert_eq!(value(&cluster).await.as_deref(), Some("newest"));
+    advance(LONG).await;
+    let request = std::path::Path::new("/data").join(REQUEST_FILE);
+    assert!(!crate::env::Files::exists(&cluster.hosts[0].files, &request).unwrap());
 }
 
 #[apply(story!)]
@@ -118,67 +134,87 @@ async fn another_folder_and_a_standby_start_at_once() {
 }
 
 #[apply(story!)]
-async fn a_folder_that_cannot_be_listed_delays_the_founding_and_is_reported() {
+async fn a_first_installation_waits_for_its_folder_and_a_cluster_with_data_does_not() {
     let folder = Folder::new();
     folder.set_away(true);
-    let begin = Instant::now();
-    let cluster = folder.start(3, |_| ()).await;
-    assert!((limits::FOUNDING_PATIENCE..=PROMISE).contains(&begin.elapsed()), "{:?}", begin.elapsed());
-    within(2 * SECOND, "an event", async || has_event(&cluster, "was not checked").await.then_some(())).await;
-    says(&cluster, "fail", AUDIT).await;
+    let mut cluster = waiting(&folder, 3, |_| (), UNLISTED).await;
+    folder.set_away(false);
+    cluster.serves(2).await;
+    folder.set_away(true);
+    for member in 0..3 {
+        cluster.crash(member).await;
+    }
+    cluster.start_all().await;
 }
 
 #[apply(story!)]
-async fn a_short_outage_hides_no_backup() {
+async fn an_outage_hides_no_backup() {
     let folder = after_total_loss().await;
     folder.set_away(true);
-    let mut cluster = folder.prepare(1, |_| ());
-    cluster.launch(0).await;
-    advance(limits::FOUNDING_PATIENCE / 2).await;
+    let cluster = waiting(&folder, 1, |_| (), UNLISTED).await;
     folder.set_away(false);
     advance(LONG).await;
-    assert!(cluster.status(0).start.decided.contains("has backups"));
+    assert!(cluster.status(0).start.decided.contains(BEHIND));
 }
 
 #[apply(story!)]
-async fn a_forgotten_selection_waits_and_a_new_one_does_not() {
-    for jumps in [None, Some(false)] {
-        let folder = after_total_loss().await;
-        let forgotten = |config: &mut Config| {
-            seeded_at(3)(config);
-            config.internal.seeding.jumps = jumps;
-        };
-        write_and_lose(&folder, folder.start(1, forgotten).await).await;
-        lose(waiting(&folder, 1, forgotten, "already has an heir").await).await;
+async fn a_request_starts_a_cluster_whose_folder_cannot_be_listed() {
+    let folder = Folder::new();
+    let unmounted = |config: &mut Config| settings(config).to = "/not/mounted".parse().unwrap();
+    let cluster = waiting(&folder, 1, unmounted, UNLISTED).await;
+    bootstrap(&cluster);
+    cluster.serves(0).await;
+}
 
-        let earlier = folder.start(1, seeded_at(2)).await;
-        assert_eq!(value(&earlier).await.as_deref(), Some("old"));
-        write_and_lose(&folder, earlier).await;
-        let again = waiting(&folder, 1, seeded_at(2), "already has an heir").await;
-        bootstrap(&again);
-        again.serves(0).await;
-        assert_eq!(value(&again).await.as_deref(), Some("old"));
-        lose(again).await;
+#[apply(story!)]
+async fn each_start_behind_the_backups_needs_a_request_of_its_own() {
+    let kept = |config: &mut Config| {
+        seeded(config);
+        config.internal.seeding.jumps = Some(false);
+    };
+    let settings: [(Change<'_>, _); 3] =
+        [(&seeded_at(2), "old"), (&seeded_from_other_folder, "newest"), (&kept, "newest")];
+    for (forgotten, expected) in settings {
+        let folder = after_total_loss().await;
+        save_to_other_folder(&folder).await;
+        let cluster = waiting(&folder, 1, forgotten, BEHIND).await;
+        bootstrap(&cluster);
+        cluster.serves(0).await;
+        assert_eq!(value(&cluster).await.as_deref(), Some(expected));
+        let seen = write_and_lose(&folder, cluster).await;
+
+        lose(waiting(&folder, 1, forgotten, BEHIND).await).await;
+        let newest = folder.start(1, seeded).await;
+        assert_eq!(value(&newest).await.as_deref(), Some("heir"));
+        assert!(put(&newest, "a", "again").await > seen);
+        lose(newest).await;
     }
 }
 
 #[apply(story!)]
-async fn an_heir_without_a_note_stops_a_forgotten_selection_too() {
+async fn a_file_that_is_used_again_jumps_above_its_heir() {
     let folder = after_total_loss().await;
-    write_and_lose(&folder, folder.start(1, seeded_at(2)).await).await;
-    folder.lose(".seeded");
-    lose(waiting(&folder, 1, seeded_at(2), "already has an heir").await).await;
-    assert_eq!(value(&folder.start(1, seeded).await).await.as_deref(), Some("heir"));
+    save_to_other_folder(&folder).await;
+    let seen = write_and_lose(&folder, folder.start_behind(1, seeded_from_other_folder).await).await;
+    assert!(seen > i64::from(limits::RECOVERY_REVISIONS));
+    let again = folder.start_behind(1, seeded_from_other_folder).await;
+    assert!(put(&again, "a", "again").await > seen);
 }
 
 #[apply(story!)]
-async fn a_forgotten_file_waits_and_then_jumps_above_its_heir() {
-    let folder = after_total_loss().await;
+async fn backups_that_appear_while_a_founder_is_missing_are_seen() {
+    let folder = Folder::new();
+    let blocked = |config: &mut Config| config.seed = Some("s3://backups/other/saved.db".parse().unwrap());
+    let mut cluster = folder.prepare(2, blocked);
+    cluster.launch(0).await;
+    cluster.launch(1).await;
+    advance(LONG).await;
+    cluster.crash(1).await;
+    advance(LONG).await;
+    lose(folder.found(1, |_| ()).await).await;
     save_to_other_folder(&folder).await;
-    let seen = write_and_lose(&folder, folder.start(1, seeded_from_other_folder).await).await;
-    assert!(seen > i64::from(limits::RECOVERY_REVISIONS));
-    let again = waiting(&folder, 1, seeded_from_other_folder, "already has an heir").await;
-    bootstrap(&again);
-    again.serves(0).await;
-    assert!(put(&again, "a", "again").await > seen);
+    advance(LONG).await;
+    cluster.launch(1).await;
+    advance(LONG).await;
+    assert!(cluster.status(0).start.decided.contains(BEHIND), "{:?}", cluster.status(0).start);
 }

@@ -142,7 +142,7 @@ async fn a_new_leader_knows_since_when_writes_wait() {
 async fn failed_backups_show_in_status_and_events() {
     let folder = Folder::new();
     folder.set_away(true);
-    let cluster = folder.start(1, full_backups_only).await;
+    let cluster = folder.start_behind(1, full_backups_only).await;
     says(&cluster, "automatic backups fail", limits::BACKUP_LOOK_INTERVAL + BACKUP).await;
     folder.set_away(false);
     is_calm(&cluster, limits::BACKUP_RETRY + BACKUP).await;
@@ -172,7 +172,7 @@ async fn the_first_pause_after_a_failed_backup_is_short_and_the_next_one_longer(
 async fn a_failure_ends_when_backups_are_switched_off() {
     let folder = Folder::new();
     folder.set_away(true);
-    let mut cluster = folder.start(1, full_backups_only).await;
+    let mut cluster = folder.start_behind(1, full_backups_only).await;
     says(&cluster, "automatic backups fail", limits::BACKUP_LOOK_INTERVAL + BACKUP).await;
     cluster.stop_all().await;
     cluster.configs[0].tuning.maintenance.backups = None;

@@ -20,7 +20,7 @@ async fn start_small(folder: &Folder, seed: &Place) -> Cluster {
 
 #[apply(story!)]
 async fn a_backup_that_is_larger_than_the_volume_seeds_it_also_if_it_is_packed() {
-    let (folder, lost) = (Folder::new(), Cluster::start(1).await);
+    let lost = Cluster::start(1).await;
     let value = |number| [&noise(number, 64 * KIB)[..], &vec![b' '; 960 * KIB]].concat();
     for number in 0..14 {
         put(&lost, &format!("k{number}"), value(number)).await;
@@ -33,6 +33,7 @@ async fn a_backup_that_is_larger_than_the_volume_seeds_it_also_if_it_is_packed()
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     packed.write_all(&plain).unwrap();
     for backup in [plain, packed.finish().unwrap()] {
+        let folder = Folder::new();
         let place = "s3://backups/by-hand".parse().unwrap();
         folder.direct.places.put(&place, backup.into()).await.unwrap();
         let cluster = start_small(&folder, &place).await;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{Descent, Part, PieceName};
-use super::notes::{Branch, Heir, Label, Note, Point, RoleNote, SeedState};
+use super::notes::{Branch, Heir, Label, Note, Point, RoleNote};
 use crate::identity::ClusterId;
 use crate::mvcc::timeline::Timeline;
 use crate::place::Found;
@@ -46,8 +46,6 @@ pub struct Catalog {
     pub(super) abandoned: Vec<Point>,
     pub(super) roles: Vec<RoleNote>,
     pub discarded: Vec<Branch>,
-    /// The state from which each seeded cluster has started.
-    pub seeds: BTreeMap<ClusterId, SeedState>,
     /// All files except descents and notes.
     pub files: Vec<Found>,
 }
@@ -70,7 +68,6 @@ impl Catalog {
             Note::Abandoned(point) => self.abandoned.push(point),
             Note::Role(role) => self.roles.push(role),
             Note::Discarded(branch) => self.discarded.push(branch),
-            Note::Seeded(cluster, state) => self.seeds.extend([(cluster, state)]),
         }
     }
 

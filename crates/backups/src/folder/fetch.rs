@@ -115,8 +115,7 @@ impl Folder {
         // Below level 5, only the uploads tell the role.
         let follows = later.as_ref().map_or(choice.path.label.follows, |later| later.sum.follows);
         let role = noted.map_or(SavedRole { follows, ..SavedRole::default() }, |note| note.role);
-        let writer = choice.path.backup.cluster;
-        let origin = Some(Origin { cluster: choice.tip.branch.cluster, writer, millis, highest, role });
+        let origin = Some(Origin { cluster: choice.tip.branch.cluster, millis, highest, role });
         Ok(Saved { later, origin, warnings, ..Saved::of_file(file) })
     }
 
@@ -297,7 +296,6 @@ async fn fetch_file(
             Err(error) => return Err(error.into()),
         }
     }
-    saved.origin =
-        Some(Origin { cluster: name.cluster, writer: name.cluster, millis: name.millis(), highest, role });
+    saved.origin = Some(Origin { cluster: name.cluster, millis: name.millis(), highest, role });
     Ok(saved)
 }

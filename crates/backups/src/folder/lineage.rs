@@ -236,7 +236,7 @@ impl<'a> Lineage<'a> {
 
     /// Returns whether a history takes no part in the choice: an operator has given it up, or it is that of an heir
     /// which has neither changed anything nor made its first backup.
-    pub(super) fn is_void(&self, tip: Point) -> bool {
+    fn is_void(&self, tip: Point) -> bool {
         let cluster = tip.branch.cluster;
         [self.own_change(tip), tip].iter().any(|point| self.catalog.abandoned.contains(point))
             || self.catalog.discarded.iter().any(|last| last.cluster == cluster && tip.branch <= *last)

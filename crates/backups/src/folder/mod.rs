@@ -11,7 +11,6 @@
 //! | `windows`, `times` | which times in the names can be trusted; the state that a time selects |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
-//! | `founding` | whether a new cluster would give up what the folder holds |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
 //! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
 //! | `last_changes` | the changes that decide the state after some pieces |
@@ -26,7 +25,6 @@ mod catalog;
 mod choice;
 mod decoder;
 mod fetch;
-pub mod founding;
 mod history;
 mod last_changes;
 mod ledger;

@@ -45,14 +45,6 @@ pub struct Heir {
     pub of: Point,
 }
 
-/// The state that a seed holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SeedState {
-    /// The cluster that had it; 0 if the backup names none.
-    pub cluster: ClusterId,
-    pub revision: i64,
-}
-
 /// The role that a cluster has had since a revision. Of several, the highest is the newest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RoleNote {
@@ -82,8 +74,6 @@ pub enum Note {
     Role(RoleNote),
     /// The cluster has discarded the content of this timeline and all earlier ones, for that of its source.
     Discarded(Branch),
-    /// The cluster has started from this state. An [`Heir`] tells only whose place it has taken.
-    Seeded(ClusterId, SeedState),
 }
 
 impl Branch {
@@ -125,9 +115,6 @@ impl fmt::Display for Note {
                 )
             }
             Self::Discarded(branch) => write!(f, "{FOLDER}/{branch}.discarded"),
-            Self::Seeded(own, SeedState { cluster, revision }) => {
-                write!(f, "{FOLDER}/{own}-from-{cluster}-r{revision}.seeded")
-            }
             Self::Abandoned(Point { branch, revision }) => {
                 write!(f, "{FOLDER}/{branch}-r{revision}.abandoned")
             }
@@ -183,10 +170,6 @@ impl Note {
             ("discarded", &[id, timeline]) => {
                 Self::Discarded(Branch { cluster: cluster(id)?, timeline: after("t", timeline)? })
             }
-            ("seeded", &[id, "from", source, revision]) => Self::Seeded(
-                cluster(id)?,
-                SeedState { cluster: cluster(source)?, revision: after("r", revision)? },
-            ),
             _ => return None,
         };
         (note.to_string() == format!("{FOLDER}/{text}")).then_some(note)

@@ -19,8 +19,6 @@ use crate::{BackupError, Content, Format, Survey, etcd};
 pub struct Origin {
     /// The cluster that is replaced by one which takes this state.
     pub cluster: ClusterId,
-    /// The cluster that had this state: that one, or one that it has replaced.
-    pub writer: ClusterId,
     /// Time of the last upload that the state holds.
     pub millis: u64,
     /// Highest revision in the folder. Clients may have seen it.

@@ -18,8 +18,8 @@ pub enum Request {
     /// Continue with this disk as the only member of a new cluster, because a majority of the old cluster's
     /// disks is lost for good.
     Recover(Recovery),
-    /// Let this pod found a cluster although its `StatefulSet` is not new or has further volume claims, because
-    /// the earlier data is lost for good or not wanted.
+    /// Let this pod found a cluster although an earlier one may have left volumes or backups, because that data is
+    /// lost for good or not wanted.
     Bootstrap {},
 }
 

@@ -73,7 +73,7 @@ pub const SNAPSHOT_STALL: Duration = Duration::from_mins(10);
 /// clients that have stopped reading cannot make it fail.
 pub const SNAPSHOT_TURN: Duration = Duration::from_mins(15);
 
-/// Time between two attempts to fetch the backup that a new cluster starts from.
+/// Time between two attempts to fetch the backup that a new cluster starts from, or to list the folder of its backups.
 pub const SEED_RETRY: Duration = Duration::from_secs(5);
 /// Default interval between two backups that members make by themselves.
 pub const BACKUP_INTERVAL: Duration = Duration::from_hours(6);

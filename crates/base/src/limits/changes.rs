@@ -91,9 +91,7 @@ pub const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
 pub const CLOCK_REMINDER: Duration = Duration::from_mins(5);
 /// Interval at which a member without backups looks for a failure whose reporter has left. It seldom wakes an idle member.
 pub const ORPHANED_FAILURE_INTERVAL: Duration = Duration::from_mins(1);
-/// Time for which a founder tries to list the folder of its backups. With the founding itself, it stays below 10 s.
+/// Time after which a founder reports that the folder of its backups does not answer. Lists take well under a second.
 pub const FOUNDING_PATIENCE: Duration = Duration::from_secs(8);
-/// Pause between two such attempts.
-pub const FOUNDING_LIST_RETRY: Duration = Duration::from_secs(1);
 /// Interval at which a member without a key lists a folder that is or may become encrypted, and tries to hand over.
 pub const MISSING_KEY_INTERVAL: Duration = Duration::from_secs(5);

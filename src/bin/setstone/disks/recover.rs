@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 use setstone::internal::node::data_dir;
-use setstone_base::identity::{ClusterId, DiskState, Request};
+use setstone_base::identity::{ClusterId, Request};
 
 use crate::Global;
 use crate::exit::{Exit, Failure};
@@ -53,13 +53,15 @@ pub(crate) struct RecoverArguments {
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Members with empty volumes wait while an earlier cluster may have left data:
-  - they would start empty, and the folder of --backup-to has backups;
-  - their seed is an old state, from which a cluster in that folder has already started;
+  - the folder of --backup-to has backups, and they would start from anything but its newest state,
+    or with --seed-revision keep;
+  - that folder cannot be listed;
   - their StatefulSet has volume claims of other ordinals;
   - a single pod's StatefulSet was already in use, or cannot be read.
 
 With this command, you confirm that there is no such data, or that you give it up. It deletes nothing.
-Run it at the member with the lowest ordinal; `setstone status` prints the command.
+Run it while the members wait, at the one with the lowest ordinal; `setstone status` prints the command.
+It counts until the cluster has a leader, and does not replace a seed that cannot be fetched.
 
 Examples:
   kubectl exec setstone-0 -- setstone bootstrap --yes
@@ -102,14 +104,8 @@ pub(crate) fn bootstrap(
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     let root = &arguments.directory.path;
-    let identity = data_dir::identity(root).map_err(Failure::of_directory)?;
-    // A first bootstrap that broke off leaves a prepared disk.
-    if let Some(identity) = identity.filter(|identity| !matches!(identity.state, DiskState::Prepared { .. }))
-    {
-        let text = format!("{}: it already belongs to cluster {}", root.display(), identity.cluster);
-        return Err(Failure::new(Exit::Disk, text));
-    }
-    submit(root, &Request::Bootstrap {}, arguments.yes, "this member founds a new cluster", global, out)
+    let request = data_dir::bootstrap(root).map_err(Failure::of_directory)?;
+    submit(root, &request, arguments.yes, "this member founds a new cluster", global, out)
 }
 
 fn submit(
@@ -143,7 +139,7 @@ mod tests {
     use std::sync::Arc;
 
     use setstone_base::env::real_files::RealFiles;
-    use setstone_base::identity::{DiskIdentity, IdentityFile, NodeId, REQUEST_FILE, Recovery};
+    use setstone_base::identity::{DiskIdentity, DiskState, IdentityFile, NodeId, REQUEST_FILE, Recovery};
 
     use super::*;
 

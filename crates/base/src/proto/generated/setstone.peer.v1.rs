@@ -485,6 +485,9 @@ pub struct DescribeResponse {
     /// Why the answering pod does not found the cluster although all founders have answered. Only for people.
     #[prost(message, optional, tag = "8")]
     pub objection: ::core::option::Option<Objection>,
+    /// Whether the answering pod has a root password. The lowest founder then needs one too.
+    #[prost(bool, tag = "9")]
+    pub has_root_password: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Objection {
