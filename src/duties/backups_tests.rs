@@ -148,8 +148,11 @@ async fn a_member_with_an_open_failure_does_not_wait_for_the_others() {
 #[tokio::test(start_paused = true)]
 async fn only_old_backups_of_this_cluster_are_removed() {
     let world = World::new();
-    let strangers =
-        ["by-hand.db", "setstone-0000000000000001-20200131T060000Z-r1-m0.snapshot", "setstone-x.snapshot"];
+    let strangers = [
+        "manual-20200131T060000.250Z.db",
+        "setstone-0000000000000001-20200131T060000Z-r1-m0.snapshot",
+        "setstone-x.snapshot",
+    ];
     for name in strangers {
         world.files.open(&Path::new(FOLDER).join(name), crate::env::files::Open::Create).unwrap();
     }

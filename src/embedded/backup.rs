@@ -10,8 +10,9 @@ use crate::backups::folder::{self, FetchError, Wanted};
 use crate::backups::place::{Place, PlaceError, Places, Remedy, Spool, Upload};
 use crate::backups::{self, BackupError};
 use crate::client::{Short, Snapshot};
-use crate::env::run_blocking;
+use crate::env::clock::SystemClock;
 use crate::env::tasks::Threads;
+use crate::env::{Clock as _, run_blocking};
 use crate::error::Error;
 use crate::mvcc::auth::Principal;
 use crate::mvcc::restore::RestoreMode;
@@ -19,6 +20,7 @@ use crate::mvcc::restore::RestoreMode;
 impl Embedded {
     /// Saves a backup with every write that was acknowledged before, and returns its revision. `place` is a path, or with
     /// the feature `clouds` a name such as `s3://BUCKET/NAME`. An existing backup is replaced when the new one is complete.
+    /// A folder gets a new file, with the time in its name.
     /// For `age+s3://…` or `age+file://PATH`, it is encrypted to the keys of the setting `backup-key-file`.
     ///
     /// The setting `backup-to` makes the members save backups by themselves.
@@ -48,11 +50,18 @@ fn places(local: &Local) -> Places {
     Places::real().with_key_file(local.backup_key_file.clone())
 }
 
+/// Returns the file that a backup to `place` becomes.
+pub(crate) async fn destination(places: &Places, place: &Place) -> Result<Place, Error> {
+    places.file_for(place, SystemClock.unix_millis()).await.map_err(|error| of_place(&error))
+}
+
 async fn backup(local: &Local, place: &Place) -> Result<i64, Error> {
+    let places = places(local);
+    let file = destination(&places, place).await?;
     local.barrier().await?;
     let mut snapshot = local.snapshot().await?;
     let mut upload =
-        places(local).create(place, snapshot.value.remaining()).await.map_err(|error| of_place(&error))?;
+        places.create(&file, snapshot.value.remaining()).await.map_err(|error| of_place(&error))?;
     if let Err(error) = copy(&mut snapshot.value, &mut upload).await {
         upload.abort().await;
         return Err(error);

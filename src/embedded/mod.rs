@@ -28,7 +28,7 @@ mod store;
 mod tests;
 mod users;
 
-pub(crate) use backup::of_place;
+pub(crate) use backup::{destination, of_place};
 pub(crate) use executor::Executor;
 pub(crate) use link::Link;
 pub(crate) use local::{Local, NodeServices};

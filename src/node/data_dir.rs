@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::backups::place::{Place, PlaceError, Places};
-use crate::embedded::of_place;
+use crate::embedded::{destination, of_place};
 use crate::env::files::Lock;
 use crate::env::random::SystemRandom;
 use crate::env::real_files::{self, RealFiles};
@@ -83,8 +83,10 @@ impl DataDir {
     /// [`Error::Locked`] while the member runs, [`Error::Disk`] if its files are damaged, and those of `Embedded::backup`.
     pub async fn backup(&self, place: &str) -> Result<i64, Error> {
         let place = place.parse::<Place>().map_err(Error::Invalid)?;
+        let places = Places::real();
+        let file = destination(&places, &place).await?;
         let mut reading = Reading::of(&self.0, false).await?;
-        write(&mut reading.saved.backup, &Places::real(), &place).await.map_err(|Unwritten(error)| error)?;
+        write(&mut reading.saved.backup, &places, &file).await.map_err(|Unwritten(error)| error)?;
         Ok(reading.saved.backup.revision())
     }
 }

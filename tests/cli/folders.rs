@@ -45,6 +45,20 @@ fn a_cluster_from_a_saved_file_is_an_heir_and_learns_of_newer_writes() {
 }
 
 #[test]
+fn a_save_into_the_folder_does_not_hide_later_uploads() {
+    let folder = Folder::new();
+    let member = folder.member(&[]);
+    folder.reaches(write(&member, "put a saved"));
+    let saved = json(&member.run(&["snapshot", "save", &format!("{}/", folder.path), "--json"]));
+    let file = saved["file"].as_str().unwrap();
+    assert!(file.starts_with(&format!("{}/manual-", folder.path)), "{file}");
+    folder.reaches(write(&member, "put a newer"));
+    member.must(&format!("snapshot export {0} {0} --at 2", folder.path));
+    assert_eq!((folder.backups(), &*folder.restored(&[])), (3, "newer"));
+    assert_eq!(Member::start(&["--memory", "--seed", file]).must("get a --value-only"), "saved");
+}
+
+#[test]
 fn a_mount_that_went_away_is_not_replaced_by_a_directory() {
     let folder = Folder::new();
     let path = folder.beside("disk");

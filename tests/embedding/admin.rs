@@ -106,8 +106,12 @@ async fn a_backup_of_one_follower_is_restored_through_another_and_a_damaged_one_
     one.backup(&place("no/such/folder.db")).await.unwrap_err();
     assert_eq!(first.get("k").await.unwrap().unwrap().value, "later");
 
-    assert!(other.restore(&place("backup.db")).await.unwrap() > later);
-    assert_eq!(first.get("k").await.unwrap().unwrap().value, "saved");
+    std::fs::create_dir(place("folder")).unwrap();
+    assert_eq!(one.backup(&place("folder/")).await, Ok(later));
+    for (name, value) in [("backup.db", "saved"), ("folder", "later")] {
+        assert!(other.restore(&place(name)).await.unwrap() > later);
+        assert_eq!(first.get("k").await.unwrap().unwrap().value, value);
+    }
 }
 
 /// Returns the targets of all events that a subscriber gets from a member.

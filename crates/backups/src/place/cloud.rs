@@ -19,6 +19,9 @@ use super::cloud_settings::Cloud;
 use super::{ByteStream, Found, Listing, Place, PlaceError, Remedy, cloud_http, web};
 use crate::limits;
 
+/// What follows the name of an object to tell it from a folder of the same name.
+const OBJECT_SUFFIX: &str = "#object";
+
 /// An object or a folder in a bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Location {
@@ -27,6 +30,8 @@ pub(super) struct Location {
     bucket: String,
     /// It ends with `/` if it was written so, which makes it a folder.
     key: String,
+    /// Whether it was written with [`OBJECT_SUFFIX`], and so is no folder.
+    is_object: bool,
 }
 
 impl fmt::Display for Location {
@@ -36,7 +41,8 @@ impl fmt::Display for Location {
             Cloud::Google => "gs",
             Cloud::Azure => "az",
         };
-        write!(f, "{scheme}://{}/{}", self.bucket, self.key)
+        let suffix = if self.is_object { OBJECT_SUFFIX } else { "" };
+        write!(f, "{scheme}://{}/{}{suffix}", self.bucket, self.key)
     }
 }
 
@@ -47,6 +53,7 @@ impl Location {
             "gs" => Cloud::Google,
             _ => Cloud::Azure,
         };
+        let (rest, is_object) = rest.strip_suffix(OBJECT_SUFFIX).map_or((rest, false), |rest| (rest, true));
         let (bucket, key) = rest.split_once('/').unwrap_or((rest, ""));
         if bucket.contains(':') {
             return Err(format!(
@@ -61,7 +68,17 @@ impl Location {
             return Err(format!("{scheme}://{rest} names no bucket; use {scheme}://BUCKET/NAME"));
         }
         let slash = if key != Path::ROOT && rest.ends_with('/') { "/" } else { "" };
-        Ok(Self { cloud, bucket: bucket.to_owned(), key: format!("{key}{slash}") })
+        let location = Self { cloud, bucket: bucket.to_owned(), key: format!("{key}{slash}"), is_object };
+        if is_object && location.is_written_as_folder() {
+            return Err(format!(
+                "{scheme}://{rest} is a folder; write {OBJECT_SUFFIX} after the name of an object"
+            ));
+        }
+        Ok(location)
+    }
+
+    pub(super) fn may_be_folder(&self) -> bool {
+        !self.is_object
     }
 
     pub(super) fn join(&self, name: &str) -> Self {
@@ -79,11 +96,11 @@ impl Location {
 
     /// Returns the path of the object.
     fn object(&self, place: &Place) -> Result<Path, PlaceError> {
-        let path = Path::parse(&self.key).map_err(|error| place.error(Remedy::Change, error))?;
-        if path == Path::ROOT {
-            return Err(place.error(Remedy::Change, "this is a whole bucket; add the name of the backup"));
+        // A path has no final slash, so it would name the object beside the folder.
+        if self.is_written_as_folder() {
+            return Err(place.error(Remedy::Change, "this is a folder; add the name of the backup"));
         }
-        Ok(path)
+        Path::parse(&self.key).map_err(|error| place.error(Remedy::Change, error))
     }
 
     /// Returns the calls for this location. Messages call it `place`.
@@ -135,10 +152,30 @@ impl Access<'_> {
 
     /// Returns the objects and subfolders whose names sort after `after`.
     pub(super) async fn list(&self, after: &str) -> Result<Listing, PlaceError> {
-        self.list_within(after, limits::BACKUP_LIST_BYTES).await
+        self.list_within(after, limits::BACKUP_LIST_BYTES, |_| false).await
     }
 
-    async fn list_within(&self, after: &str, most_bytes: usize) -> Result<Listing, PlaceError> {
+    /// Returns whether objects lie below the name.
+    async fn has_content(&self) -> Result<bool, PlaceError> {
+        let has_name = |listing: &Listing| *listing != Listing::default();
+        Ok(has_name(&self.list_within("", limits::BACKUP_LIST_BYTES, has_name).await?))
+    }
+
+    /// Returns the same, but `false` if the store refuses the list: credentials for one object need no right to list.
+    async fn shows_content(&self) -> Result<bool, PlaceError> {
+        match self.has_content().await {
+            Err(error) if error.remedy == Remedy::Change => Ok(false),
+            known => known,
+        }
+    }
+
+    /// Lists pages until the last one, or until the names so far are enough.
+    async fn list_within(
+        &self,
+        after: &str,
+        most_bytes: usize,
+        is_enough: fn(&Listing) -> bool,
+    ) -> Result<Listing, PlaceError> {
         let (store, prefix) = (self.bucket.store(self.place)?, self.location.prefix());
         // Azure's emulator and Amazon's directory buckets cannot start a list at a name.
         let can_skip = self.location.cloud != Cloud::Azure && !self.location.bucket.ends_with("--x-s3");
@@ -170,7 +207,7 @@ impl Access<'_> {
                 Some(Found { name: name(&object.location)?, bytes: object.size, modified_millis })
             }));
             options.page_token = page.page_token.filter(|token| !token.is_empty());
-            if options.page_token.is_none() {
+            if options.page_token.is_none() || is_enough(&listing) {
                 listing.files.sort_by(|one, other| one.name.cmp(&other.name));
                 listing.folders.sort();
                 listing.folders.dedup();
@@ -182,31 +219,49 @@ impl Access<'_> {
         Err(self.place.error(Remedy::Change, reason))
     }
 
-    /// Returns whether the name is that of a folder. `is_known` says that the caller writes into a folder of this name.
-    pub(super) async fn is_folder(&self, is_known: bool) -> Result<bool, PlaceError> {
-        if self.location.is_written_as_folder() {
-            return Ok(true);
+    /// Returns whether a reader takes the name for a folder. Fails if it is both a folder and an object with content.
+    pub(super) async fn is_folder(&self) -> Result<bool, PlaceError> {
+        if self.location.is_written_as_folder() || self.location.is_object {
+            return Ok(!self.location.is_object);
         }
         let object = self.location.object(self.place)?;
         // A download that is dropped at once. HEAD would be a further demand on the server, and its errors have no text.
-        match self.bucket.store(self.place)?.get_opts(&object, cloud_http::download()).await {
-            Ok(found) if found.meta.size > 0 => Ok(false),
+        let found = self.bucket.store(self.place)?.get_opts(&object, cloud_http::download()).await;
+        match found.map(|found| found.meta.size) {
             // SeaweedFS sends an empty object for the name of a folder.
-            Ok(_) => Ok(is_known || self.list("").await? != Listing::default()),
+            Ok(0) => self.has_content().await,
+            Ok(_) if self.shows_content().await? => Err(self.ambiguous()),
+            Ok(_) => Ok(false),
             Err(object_store::Error::NotFound { .. }) => Ok(true),
             // A policy for `FOLDER/*` does not cover the name `FOLDER`.
-            Err(object_store::Error::PermissionDenied { .. }) if is_known => Ok(true),
             Err(error @ object_store::Error::PermissionDenied { .. }) => {
                 let mut refusal = self.failed(&error);
-                match self.list("").await {
-                    Ok(listing) if listing != Listing::default() => return Ok(true),
-                    Ok(_) => refusal.reason.push_str("; if this is a folder, end its name with /"),
+                match self.has_content().await {
+                    Ok(true) => return Ok(true),
+                    Ok(false) => refusal.reason.push_str("; if this is a folder, end its name with /"),
                     Err(_) => {}
                 }
                 Err(refusal)
             }
             Err(error) => Err(self.failed(&error)),
         }
+    }
+
+    /// Returns the same for a writer, for which an unused name is that of a new object.
+    pub(super) async fn is_existing_folder(&self) -> Result<bool, PlaceError> {
+        let is_open = self.location.may_be_folder() && !self.location.is_written_as_folder();
+        if is_open && !self.shows_content().await? {
+            return Ok(false);
+        }
+        self.is_folder().await
+    }
+
+    fn ambiguous(&self) -> PlaceError {
+        let place = self.place;
+        let reason = format!(
+            "both a folder and an object have this name. Write {place}/ for the folder, or {place}{OBJECT_SUFFIX} for the object"
+        );
+        place.error(Remedy::Change, reason)
     }
 
     /// Removes the object. A missing one is no error, as in Amazon S3.

@@ -32,7 +32,10 @@ fn a_location_is_a_bucket_and_a_key() {
     assert!(Location::new("s3", "").is_err());
     assert!(Location::new("s3", "/a").is_err());
     assert!(Location::new("s3", "bucket/a//b").is_err());
-    assert!(Location::new("s3", "bucket").unwrap().object(&place("s3://bucket")).is_err());
+    for folder in ["bucket", "bucket/daily/"] {
+        assert!(Location::new("s3", folder).unwrap().object(&place("s3://bucket")).is_err(), "{folder}");
+        assert!(Location::new("s3", &format!("{folder}#object")).is_err(), "{folder}");
+    }
 }
 
 #[tokio::test]
@@ -179,17 +182,69 @@ async fn an_empty_object_is_a_folder_only_if_objects_lie_below_it() {
 }
 
 #[tokio::test]
-async fn the_folder_of_a_member_is_one_unless_an_object_with_content_has_its_name() {
+async fn the_folder_of_a_member_is_one_whatever_has_its_name() {
     let mock = Mock::start().await;
     let places = mock.places(&[]).with_own_folder(Some(place("s3://backups/daily/").with_encryption(true)));
     let (own, other) = (place("s3://backups/daily"), place("s3://backups/dayly"));
-    for (content, is_folder) in [(&b"a backup"[..], false), (b"", true)] {
+    for content in [&b"a backup"[..], b""] {
         mock.insert("daily", content);
-        assert_eq!(places.is_folder(&own).await, Ok(is_folder));
+        assert_eq!(places.is_folder(&own).await, Ok(true));
     }
     mock.fail(|request| request.query.is_empty().then(|| error(403, "AccessDenied", "No")));
     assert_eq!(places.is_folder(&own).await, Ok(true));
     assert!(places.is_folder(&other).await.is_err());
+}
+
+/// Returns the file that a manual backup becomes.
+async fn file_for(mock: &Mock, name: &str) -> Result<String, PlaceError> {
+    Ok(mock.places(&[]).file_for(&place(name), 1_769_839_200_250).await?.to_string())
+}
+
+#[tokio::test]
+async fn a_save_to_a_folder_gets_a_dated_name() {
+    let mock = Mock::start().await;
+    for key in ["full/a", "deep/a/b", "marked/a", "marked"] {
+        mock.insert(key, b"");
+    }
+    mock.insert("file", b"a backup");
+    for (name, file) in [
+        ("", "manual-20260131T060000.250Z.db"),
+        ("new/", "new/manual-20260131T060000.250Z.db"),
+        ("full", "full/manual-20260131T060000.250Z.db"),
+        ("deep", "deep/manual-20260131T060000.250Z.db"),
+        ("marked", "marked/manual-20260131T060000.250Z.db"),
+        ("file/", "file/manual-20260131T060000.250Z.db"),
+        ("new", "new"),
+        ("ful", "ful"),
+        ("file", "file"),
+    ] {
+        assert_eq!(
+            file_for(&mock, &format!("s3://backups/{name}")).await,
+            Ok(format!("s3://backups/{file}"))
+        );
+    }
+    mock.fail(|_| Some(error(403, "AccessDenied", "No")));
+    assert_eq!(file_for(&mock, "s3://backups/new").await.unwrap(), "s3://backups/new", "it only writes");
+}
+
+#[tokio::test]
+async fn a_name_of_both_a_folder_and_an_object_is_refused_with_a_name_for_each() {
+    let mock = Mock::start().await;
+    let (places, both) = (mock.places(&[]), "s3://backups/daily");
+    mock.insert("daily", b"a backup");
+    for name in 0..9 {
+        mock.insert(&format!("daily/{name}"), b"");
+    }
+    let refusal = places.is_folder(&place(both)).await.unwrap_err();
+    assert_eq!(mock.requests().len(), 2, "the first page tells");
+    assert_eq!(file_for(&mock, both).await.as_ref(), Err(&refusal));
+    let named: Vec<Place> =
+        refusal.reason.split(' ').filter(|word| word.starts_with(both)).map(place).collect();
+    let [folder, object] = &named[..] else { panic!("{refusal}") };
+    assert_eq!((places.is_folder(folder).await, places.is_folder(object).await), (Ok(true), Ok(false)));
+    assert_eq!(content(&places, object).await.unwrap(), b"a backup");
+    assert_eq!(places.file_for(object, 0).await.as_ref(), Ok(object));
+    assert!(!object.may_be_folder() && !places.with_own_folder(Some(place(both))).is_own_folder(object));
 }
 
 #[tokio::test]
@@ -421,8 +476,15 @@ async fn a_list_ends_at_its_limit_of_bytes() {
     let (places, folder) = (mock.places(&[]), place("s3://backups/daily"));
     let location = Location::new("s3", "backups/daily").unwrap();
     let (access, needed) = (location.open(&places.buckets, &folder), 10 * (size_of::<Found>() + 1));
-    assert_eq!(access.list_within("", needed).await.unwrap().files.len(), 10);
-    assert!(access.list_within("", needed - 1).await.unwrap_err().reason.contains("use a smaller folder"));
+    assert_eq!(access.list_within("", needed, |_| false).await.unwrap().files.len(), 10);
+    assert!(
+        access
+            .list_within("", needed - 1, |_| false)
+            .await
+            .unwrap_err()
+            .reason
+            .contains("use a smaller folder")
+    );
 }
 
 #[tokio::test]

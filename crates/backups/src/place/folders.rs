@@ -1,6 +1,6 @@
-//! What a folder of backups contains, and its removal.
+//! Whether a name means a folder, what a folder of backups contains, and its removal.
 
-use super::{Found, Kind, Listing, Place, PlaceError, Places, Remedy, local};
+use super::{Found, Kind, Listing, Place, PlaceError, Places, Remedy, local, name};
 
 impl Places {
     /// Returns the files or objects of a folder, sorted by name, and the names of its subfolders. A folder that cannot be
@@ -44,10 +44,15 @@ impl Places {
         self.own_folder.as_ref().is_some_and(|own| own.join("").0 == place.join("").0)
     }
 
-    /// Returns whether a place is a folder: a directory, or a name in an object store that ends with `/` or that no
-    /// object has. So is an empty or refused name, if objects lie below it or it is that of [`Places::with_own_folder`].
+    /// Returns whether a reader takes a place for a folder: that of [`Places::with_own_folder`], a directory, or a name in
+    /// an object store that ends with `/` or that no object has. So is an empty or refused name, if objects lie below it.
     /// A path that does not exist is no folder.
+    ///
+    /// Fails for any other name that both a folder and an object with content have.
     pub async fn is_folder(&self, place: &Place) -> Result<bool, PlaceError> {
+        if self.is_own_folder(place) {
+            return Ok(true);
+        }
         match &place.0 {
             Kind::Standard => Ok(false),
             Kind::Path(path) => {
@@ -57,10 +62,28 @@ impl Places {
             #[cfg(feature = "clouds")]
             Kind::Web(_) => Ok(false),
             #[cfg(feature = "clouds")]
-            Kind::Cloud(location) => {
-                location.open(&self.buckets, place).is_folder(self.is_own_folder(place)).await
-            }
+            Kind::Cloud(location) => location.open(&self.buckets, place).is_folder().await,
         }
+    }
+
+    /// Returns the file that a manual backup to `place` becomes: that place, or in a folder a new one that is named after
+    /// `unix_millis`. Fails as [`Places::is_folder`] does.
+    pub async fn file_for(&self, place: &Place, unix_millis: u64) -> Result<Place, PlaceError> {
+        let is_folder = match &place.0 {
+            #[cfg(feature = "clouds")]
+            Kind::Cloud(location) => location.open(&self.buckets, place).is_existing_folder().await?,
+            // A missing directory may be a mount that went away, so it is not created.
+            Kind::Path(path) if path.as_os_str().as_encoded_bytes().ends_with(b"/") => {
+                self.check_exists(place).await?;
+                true
+            }
+            _ => self.is_folder(place).await?,
+        };
+        Ok(if is_folder {
+            place.join(&name::manual(unix_millis, place.is_encrypted()))
+        } else {
+            place.clone()
+        })
     }
 
     /// Fails if a directory is missing. A write must not create it: it may be a mount that went away.

@@ -3,7 +3,7 @@
 //! A backup gets its name only when it is complete: a file is renamed after it was synced, an object appears
 //! when its upload is completed. Memory use does not depend on the size of a backup.
 //!
-//! * `name`: names of the backups that members make by themselves
+//! * `name`: names of the backups in a folder
 //! * `local`: files, devices, pipes, standard input and output
 //! * `partial`: incomplete files, and the removal of those that killed writers have left
 //! * `upload`: a backup that is being written
@@ -11,7 +11,7 @@
 //! * `encryption`: encrypted files; `keys`, or `no_keys` without the feature `encryption`: the calls to age
 //! * `fetched`: a backup as a file, for formats that need random access
 //! * `scratch`: a temporary file for several downloads; `compressed`: the copy of a backup in one
-//! * `folders`: what a folder contains, and its removal
+//! * `folders`: whether a name means a folder, what a folder contains, and its removal
 //! * `sse`: keys of S3's own encryption that have no effect
 //! * `cloud`, `web`: object stores and web servers, with the feature `clouds`
 //! * `bucket`, `cloud_settings`, `cloud_http`: the client of an object store, its variables, and its connections
@@ -235,7 +235,7 @@ impl Place {
             #[cfg(feature = "clouds")]
             Kind::Web(_) => false,
             #[cfg(feature = "clouds")]
-            Kind::Cloud(_) => true,
+            Kind::Cloud(location) => location.may_be_folder(),
         }
     }
 
@@ -298,8 +298,6 @@ pub struct Places {
     files: Arc<dyn Files>,
     tasks: Arc<dyn Tasks>,
     key_file: Option<Arc<encryption::KeyFile>>,
-    #[cfg_attr(not(feature = "clouds"), allow(dead_code))]
-    // Only an object store leaves in doubt what a name is.
     own_folder: Option<Place>,
     #[cfg(feature = "clouds")]
     buckets: Arc<bucket::Buckets>,

@@ -12,6 +12,13 @@ const SUFFIX: &str = ".snapshot";
 /// Time in UTC, to the second. Names sort by time.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
+/// Returns the name of a manual backup in a folder, for example `manual-20260131T060000.250Z.db`. It is no [`Name`], so
+/// retention leaves it alone, and a restore prefers the automatic backups.
+pub(super) fn manual(unix_millis: u64, is_encrypted: bool) -> String {
+    let time = i64::try_from(unix_millis).ok().and_then(DateTime::from_timestamp_millis).unwrap_or_default();
+    format!("manual-{}.{}", time.format("%Y%m%dT%H%M%S%.3fZ"), if is_encrypted { "age" } else { "db" })
+}
+
 /// A backup that a member made by itself, for example
 /// `setstone-5f2a9c0d11e04b7a-20260131T060000Z-r4711-m2.snapshot`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

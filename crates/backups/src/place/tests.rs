@@ -153,6 +153,20 @@ async fn a_directory_holds_folders() {
 }
 
 #[tokio::test]
+async fn a_save_to_a_directory_gets_a_dated_name_and_creates_no_directory() {
+    let (places, _) = in_memory();
+    let file_for = async |at: &Place| places.file_for(at, 1_769_839_200_250).await.map(|it| it.to_string());
+    for folder in ["/backups", "/backups/"].map(place) {
+        assert_eq!(file_for(&folder).await.unwrap(), "/backups/manual-20260131T060000.250Z.db");
+        assert!(file_for(&folder.with_encryption(true)).await.unwrap().ends_with("250Z.age"));
+    }
+    for file in [FILE, "-"] {
+        assert_eq!(file_for(&place(file)).await.unwrap(), file);
+    }
+    assert_eq!(file_for(&place("/missing/")).await.unwrap_err().remedy, Remedy::Change);
+}
+
+#[tokio::test]
 async fn a_directory_that_cannot_be_listed_is_not_empty() {
     let disk = OnDisk::new();
     let file = disk.write("file", b"");

@@ -15,8 +15,9 @@ use serde_json::json;
 use setstone::client::{Client, Connection, Snapshot};
 use setstone_backups::folder::{self, Only, Saved};
 use setstone_backups::place::{Fetched, Place, PlaceError, Places, Spool, Upload};
-use setstone_base::env::Files as _;
+use setstone_base::env::clock::SystemClock;
 use setstone_base::env::files::Open;
+use setstone_base::env::{Clock as _, Files as _};
 use setstone_base::error::Error;
 use setstone_base::limits;
 
@@ -64,7 +65,7 @@ enum Command {
     /// Save a snapshot of the member at the endpoint, or of a stopped one
     Save {
         /// A file, - for standard output, s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME. An existing
-        /// backup is replaced
+        /// backup is replaced. A folder gets a new file, with the time in its name
         #[arg(value_name = "WHERE")]
         place: Place,
         /// Read the data directory of a stopped member instead of asking a running one
@@ -100,7 +101,7 @@ enum Command {
         #[arg(value_name = "FOLDER")]
         folder: Place,
         /// A file, - for standard output, s3://BUCKET/NAME, gs://BUCKET/NAME or az://CONTAINER/NAME. An existing
-        /// one is replaced
+        /// one is replaced. A folder gets a new file, with the time in its name
         #[arg(value_name = "WHERE")]
         place: Place,
         #[command(flatten)]
@@ -138,7 +139,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             let has_key = if is_etcdctl { keys.backup_key_file.is_some() } else { keys.file().is_some() };
             let encrypts = form.chosen(&place)?.unwrap_or(has_key);
             let (places, place) = (keys.places(), place.with_encryption(encrypts));
-            places.check_keys(&place).await?;
+            let place = destination(&places, &place).await?;
             let mut messages = std::io::stderr();
             if !encrypts && !form.plain && keys.file().is_some() {
                 let warning = "warning: this backup is plain text, although SETSTONE_BACKUP_KEY_FILE is set; add --encrypt";
@@ -157,7 +158,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::Export { folder, place, form, moment, keys } => {
             let place = place.with_encryption(form.for_export(&place, keys.file().is_some())?);
             let (places, mut messages) = (keys.places(), std::io::stderr());
-            places.check_keys(&place).await?;
+            let place = destination(&places, &place).await?;
             let out = messages_beside(&place, out, &mut messages)?;
             export(&moment.fetch(&places, &folder).await?, &places, &place, global, out).await
         }
@@ -165,6 +166,12 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
         Command::Restore(arguments) => Box::pin(restore::run(&arguments, global, out)).await,
     }
+}
+
+/// Returns the file to write. Fails before a long read if the keys are missing, or the name is ambiguous.
+async fn destination(places: &Places, place: &Place) -> Result<Place, PlaceError> {
+    places.check_keys(place).await?;
+    places.file_for(place, SystemClock.unix_millis()).await
 }
 
 /// Returns where messages go while a backup is written to `place`, which may be standard output.
