@@ -13,18 +13,22 @@ pub struct Keeping {
     pub compresses: bool,
     /// Time that stays reachable.
     pub keep_for: Option<Duration>,
-    /// A time to keep that was ignored, and the longer interval between backups.
+    /// A time to keep that cannot be meant, and the shortest one that could. No upload is removed then.
     pub too_short: Option<(Duration, Duration)>,
 }
 
 impl Keeping {
-    /// Returns why the time to keep is ignored, if it is.
+    /// Returns why the time to keep cannot take effect, if it cannot.
     pub fn mistake(&self) -> Option<String> {
-        let (age, every) = self
-            .too_short
-            .map(|(age, every)| (humantime::format_duration(age), humantime::format_duration(every)))?;
+        let (age, least) = self.too_short?;
+        let why = if age.is_zero() {
+            "it names no time".into()
+        } else {
+            let [age, least] = [age, least].map(humantime::format_duration);
+            format!("{age} is shorter than {least}, and a plain number means seconds")
+        };
         Some(format!(
-            "{age} is shorter than --backup-every ({every}). A plain number means seconds; write a unit, as in 30d"
+            "{why}. No backup is removed until it is a time with a unit, such as 30d, and at least --backup-every"
         ))
     }
 }

@@ -359,6 +359,10 @@ impl<M: Member> Keeper<M> {
         let mut catalog = folder.catalog().await?;
         // A standby takes over a folder once that has its first backup.
         self.member.introduce(&mut catalog).await?;
+        // The default would remove what the setting was meant to keep. The leader reports the mistake.
+        if self.world.keeping.too_short.is_some() {
+            return Ok(());
+        }
         let Some(backups) =
             folder.decide(&mut catalog, |catalog| old_backups(catalog, own, &made.name, retention)).await?
         else {

@@ -163,6 +163,17 @@ async fn only_old_backups_of_this_cluster_are_removed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn no_backup_is_removed_while_the_time_to_keep_is_a_mistake() {
+    let world = World::new();
+    let mut keeper = world.keeper(0, 1);
+    keeper.world.keeping.too_short = Some((Duration::from_secs(30), EVERY));
+    let _ = timeout(Duration::from_hours(13), keeper.run()).await;
+    assert_eq!(world.made(), [(0, 0), (6, 0), (12, 0)]);
+    world.run(1, EVERY).await;
+    assert_eq!(world.made(), [(18, 0)], "the first backup after the correction removes them");
+}
+
+#[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn backups_go_by_age_and_take_their_changes_along() {
     use crate::backups::folder::names::{Chain, Part, PieceName};

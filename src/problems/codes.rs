@@ -86,7 +86,7 @@ codes! {
     UploadsFail "uploads_fail" Warning Cluster "check the folder of --backup-to, and the leader's access to it";
     BackupKeysDiffer "backup_keys_differ" Warning Member
         "finish the rollout, or give all members the same key file (docs/encryption.md)";
-    RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for";
+    RetentionIgnored "retention_ignored" Warning Cluster "correct --backup-keep-for before the folder fills up";
     Demoted "demoted" Warning Cluster
         "run `setstone standby follow --from PRIMARY` at this cluster. If the promotion was interrupted, repeat it";
     Drill "drill" Warning Cluster

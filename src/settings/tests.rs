@@ -140,3 +140,24 @@ fn an_age_of_backups_replaces_the_default_of_their_number() {
         with(&[("backup-changes", "true"), ("seed-at", "7"), ("seed-may-be-empty", "false")]).unwrap();
     assert_eq!(alone.warnings.len(), 2, "{:?}", alone.warnings);
 }
+
+#[test]
+fn an_age_of_backups_that_cannot_be_meant_is_a_mistake() {
+    for (every, age, is_mistake) in [
+        ("6h", "30", true),
+        ("6h", "3m", true),
+        ("6h", "0", true),
+        ("6h", "never", true),
+        ("1m", "90", true),
+        ("1d", "43200", true),
+        ("1m", "90s", false),
+        ("6h", "6h", false),
+        ("6h", "604800", false),
+    ] {
+        let resolved =
+            with(&[("backup-to", "b"), ("backup-every", every), ("backup-keep-for", age)]).unwrap();
+        let keeping = resolved.config.internal.keeping;
+        let found = [keeping.too_short.is_some(), keeping.keep_for.is_none(), !resolved.warnings.is_empty()];
+        assert_eq!(found, [is_mistake; 3], "{age} every {every}");
+    }
+}

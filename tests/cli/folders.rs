@@ -101,8 +101,8 @@ fn neither_restores_nor_a_plain_number_remove_backups() {
         }
         assert_eq!((&*member.must("get a --value-only"), folder.backups()), ("1", 4));
         if retention[1] == "30" {
-            until("status warns", || says(&member, "as if --backup-keep-for were not set").then_some(()));
-            assert!(member.process.log().contains("backup-keep-for is ignored"));
+            until("status warns", || says(&member, "No backup is removed").then_some(()));
+            assert!(member.process.log().contains("backup-keep-for cannot take effect"));
         }
     }
 }

@@ -1,7 +1,10 @@
 //! Consensus, storage, and what keeps a store in shape.
 
+use std::time::Duration;
+
 use crate::config::Config;
 use crate::config::{Backups, HistoryMemory, duration};
+use crate::limits;
 use crate::settings::draft::Draft;
 use crate::settings::setting::Setting;
 use crate::settings::values::{boolean, bytes, choice, interval, number, path, put, quota, retention, some};
@@ -91,7 +94,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("backup-changes", "", |d, text| needs(d, "backup-changes", "backup-to", boolean(text), |config| &mut config.internal.keeping.changes))
         .help("With --backup-to: also upload the changes between two backups, every second. A total loss then costs seconds, and every moment can be restored"),
     Setting::new("backup-keep-for", "TIME", keep_for)
-        .help("With --backup-to: keep what is needed to restore any moment of this time, such as 7d. Older backups are removed, unless --backup-keep is set and keeps them. A time below --backup-every counts as a mistake, and is ignored"),
+        .help("With --backup-to: keep what is needed to restore any moment of this time, such as 7d. Older backups are removed, unless --backup-keep is set and keeps them. A time below --backup-every, or below 6h without a unit, counts as a mistake, and nothing is removed"),
     Setting::new("backup-keep", "N", |d, text| of_backups(d, "backup-keep", number(text), |backups| &mut backups.keep))
         .help("With --backup-to: number of backups to keep; extra ones, as after a restore, do not count. Older ones of this cluster are removed")
         .by_default("14"),
@@ -141,13 +144,19 @@ fn keep_for(draft: &mut Draft, text: &str) -> Result<(), String> {
         &mut config.internal.keeping.keep_for
     })?;
     let (tuning, keeping) = (&mut draft.config.tuning, &mut draft.config.internal.keeping);
-    match (&mut tuning.maintenance.backups, keeping.keep_for) {
-        (Some(backups), Some(age)) if age < backups.every => {
-            (keeping.keep_for, keeping.too_short) = (None, Some((age, backups.every)));
-            draft.warnings.extend(keeping.mistake().map(|why| format!("backup-keep-for is ignored: {why}")));
-        }
-        (Some(backups), Some(_)) => backups.keep = 1,
-        _ => {}
+    let Some(backups) = &mut tuning.maintenance.backups else { return Ok(()) };
+    // People who write `90` mean days, also if their backups are only a minute apart.
+    let has_unit = text.contains(char::is_alphabetic);
+    let least = backups.every.max(if has_unit { Duration::ZERO } else { limits::BACKUP_INTERVAL });
+    // `0` and `never` may mean "remove nothing" as well as "no rule by age".
+    let age = keeping.keep_for.unwrap_or_default();
+    if age < least {
+        (keeping.keep_for, keeping.too_short) = (None, Some((age, least)));
+        draft
+            .warnings
+            .extend(keeping.mistake().map(|why| format!("backup-keep-for cannot take effect: {why}")));
+    } else {
+        backups.keep = 1;
     }
     Ok(())
 }

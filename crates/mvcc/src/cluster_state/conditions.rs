@@ -184,7 +184,7 @@ impl Failing {
             Uploads::Backups => "automatic backups fail",
             Uploads::Changes => "uploads of changes fail",
             Uploads::Restore => "a restore from the folder of backups would not give the newest state",
-            Uploads::Retention => "backups are kept as if --backup-keep-for were not set",
+            Uploads::Retention => "--backup-keep-for cannot take effect",
         };
         let after = self.after.map_or_default(|revision| format!("after revision {revision}: "));
         format!("{what}: {after}{}", self.reason)
