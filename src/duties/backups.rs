@@ -432,6 +432,10 @@ impl<M: Member> Keeper<M> {
         if let Some(label) = self.probe {
             self.folder.note(&label).await.map_err(Failure::NoFolder)?;
         }
+        self.folder
+            .note_form(catalog, self.world.form(&self.folder.place))
+            .await
+            .map_err(Failure::NoFolder)?;
         let is_out_of_turn = !self.schedule.is_due(Instant::now());
         let (backup, label) = self.member.backup().await?;
         let ((own, member), taken) = (self.member.id(), backup.taken);

@@ -5,6 +5,7 @@ use tokio::time::{Instant, sleep};
 
 use super::uploads::Uploading;
 use crate::backups::folder::Catalog;
+use crate::backups::folder::form::{Form, looks_encrypted};
 use crate::backups::place::name::Name;
 use crate::backups::place::{PlaceError, Remedy};
 use crate::limits;
@@ -37,18 +38,15 @@ impl Uploading {
     }
 
     /// Fails if this member would put plain text beside encrypted backups, or cannot tell for now. The catalog may be
-    /// old, so it never ends that state.
-    pub(super) async fn check_form(&self, catalog: &Catalog) -> Result<(), PlaceError> {
+    /// old, so it never ends that state. A member that encrypts makes the listing show that.
+    pub(super) async fn check_form(&self, catalog: &mut Catalog) -> Result<(), PlaceError> {
         if self.folder.place.is_encrypted() {
-            return Ok(());
+            return self.folder.note_form(catalog, Form::Encrypted).await;
         }
-        if !self.lacks_key() {
-            match self.find_encrypted(catalog).await {
-                Ok(Some(backup)) => self.set_encrypted(Some(backup)),
-                Err(error) if error.remedy == Remedy::Wait => return Err(error),
-                // A backup that the folder refuses for good, as after a change of its own key, needs a successor.
-                Ok(None) | Err(_) => {}
-            }
+        if !self.lacks_key()
+            && let Some(backup) = self.find_encrypted(catalog).await?
+        {
+            self.set_encrypted(Some(backup));
         }
         let place = self.folder.place.to_string();
         self.missing_key().map_or(Ok(()), |reason| Err(PlaceError { place, reason, remedy: Remedy::Change }))
@@ -57,15 +55,25 @@ impl Uploading {
     /// Returns the newest backup if it is encrypted. Reads the first bytes of a plain one only once.
     async fn find_encrypted(&self, catalog: &Catalog) -> Result<Option<Name>, PlaceError> {
         let names = newest(catalog);
-        if *self.progress.plain_backups.lock() != names {
-            for name in &names {
-                if self.folder.is_encrypted(&name.to_string()).await? == Some(true) {
-                    return Ok(Some(*name));
-                }
-            }
-            *self.progress.plain_backups.lock() = names;
+        if *self.progress.plain_backups.lock() == names {
+            return Ok(None);
         }
-        Ok(None)
+        let mut unread = Vec::new();
+        for name in &names {
+            match self.folder.is_encrypted(&name.to_string()).await {
+                Ok(Some(true)) => return Ok(Some(*name)),
+                Ok(Some(false)) => {}
+                Err(error) if error.remedy == Remedy::Wait => return Err(error),
+                Ok(None) | Err(_) => unread.push(*name),
+            }
+        }
+        if unread.is_empty() {
+            *self.progress.plain_backups.lock() = names;
+            return Ok(None);
+        }
+        // A plain backup that the folder refuses for good, as after a change of its own key, needs a successor.
+        let (listed, own) = (self.folder.outline().await?, self.world.form(&self.folder.place));
+        Ok(unread.into_iter().find(|name| looks_encrypted(&listed, name, own)))
     }
 
     /// Keeps the status current, and hands the lead over while this member cannot encrypt, until consensus ends.

@@ -11,11 +11,12 @@ use tokio::time::{Instant, sleep};
 
 use super::backup_turns::answers_for;
 use super::failures::{self, Step};
+use crate::backups::folder::form::Form;
 use crate::backups::folder::names::{Chain, Descent};
 use crate::backups::folder::notes::{Branch, Note};
 use crate::backups::folder::{Backlog, Catalog, Folder};
 use crate::backups::place::name::Name;
-use crate::backups::place::{PlaceError, Places};
+use crate::backups::place::{Place, PlaceError, Places};
 use crate::config::Keeping;
 use crate::env::{Clock, Random, Tasks};
 use crate::identity::{ClusterId, NodeId};
@@ -40,6 +41,17 @@ pub(crate) struct Surroundings {
     pub(crate) supersedes: Vec<ClusterId>,
     /// Returns the members that can lead and encrypt.
     pub(crate) key_holders: Arc<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
+}
+
+impl Surroundings {
+    /// Returns how this member writes its full backups to a folder.
+    pub(super) fn form(&self, folder: &Place) -> Form {
+        match (folder.is_encrypted(), self.keeping.compresses) {
+            (true, _) => Form::Encrypted,
+            (false, true) => Form::Compressed,
+            (false, false) => Form::Plain,
+        }
+    }
 }
 
 /// A chain that lacks its first full backup, and since when writes wait for it.

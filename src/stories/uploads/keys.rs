@@ -276,6 +276,59 @@ async fn a_member_without_a_key_uploads_nothing_until_it_gets_a_new_folder() {
     }
 }
 
+/// Removes the note that the folder is encrypted. Version 0.8.0 wrote none.
+async fn remove_form_note(folder: &Folder) {
+    folder.direct.places.remove(&folder.direct.at(&"lineage/n1.encrypted")).await.unwrap();
+}
+
+#[apply(story!)]
+async fn a_member_without_a_key_uploads_nothing_although_it_cannot_read_the_newest_backup() {
+    for has_note in [true, false] {
+        let mut folder = Folder::new();
+        let mut cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
+        cluster.stop(0).await;
+        if !has_note {
+            remove_form_note(&folder).await;
+        }
+        // With compression, only the note can tell.
+        cluster.configs[0].internal.keeping.compresses = has_note;
+        folder.make_unreadable(true);
+        let objects = folder.sizes("");
+        restart_without_key(&mut cluster, 0, "s3://backups/production").await;
+        put(&cluster, "a", "secret").await;
+        advance(limits::PIECE_REFUSED + AUDIT).await;
+        assert_eq!(folder.sizes(""), objects);
+        assert!(key_advice(&cluster, 0).unwrap().contains("name a new folder"));
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_running_leader_notes_that_an_older_folder_is_encrypted() {
+    let mut folder = Folder::new();
+    let _cluster = folder.found_encrypted(1, &new_key(), |_| ()).await;
+    remove_form_note(&folder).await;
+    advance(AUDIT).await;
+    assert_eq!(folder.sizes(".encrypted"), [0]);
+}
+
+#[apply(story!)]
+async fn a_folder_that_has_become_plain_outlasts_a_change_of_the_buckets_key() {
+    let mut folder = Folder::new();
+    let mut cluster = folder.found_encrypted(1, &new_key(), full_backups_only).await;
+    restart_without_key(&mut cluster, 0, "s3://backups/production").await;
+    for name in folder.direct.catalog().await.unwrap().backups {
+        folder.direct.places.remove(&folder.direct.at(&name)).await.unwrap();
+    }
+    advance(limits::MISSING_KEY_INTERVAL + AUDIT).await;
+    cluster.stop(0).await;
+    folder.make_unreadable(true);
+    settings(&mut cluster.configs[0]).every = limits::BACKUP_INTERVAL_MIN;
+    cluster.start_again(0).await;
+    folder.reaches(put(&cluster, "a", "plain").await, limits::BACKUP_INTERVAL_MIN + AUDIT).await;
+    assert_eq!((folder.sizes(".plain").len(), key_advice(&cluster, 0)), (1, None));
+}
+
 #[apply(story!)]
 async fn a_leader_without_its_key_hands_over_to_the_member_with_one() {
     let (mut folder, key) = (Folder::new(), new_key());

@@ -21,7 +21,7 @@ use crate::{BackupError, Content, item_of_limit, wire};
 type Result<T> = std::result::Result<T, BackupError>;
 
 /// The length of a database is a multiple of this.
-const SECTOR: u64 = 512;
+pub(crate) const SECTOR: u64 = 512;
 /// Newest version of etcd, as major and minor number, whose data can be read.
 const NEWEST_ETCD: (u32, u32) = (3, 7);
 /// Revision of an empty store.

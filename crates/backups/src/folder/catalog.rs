@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::names::{Descent, Part, PieceName};
-use super::notes::{Branch, Heir, Label, Note, Point, RoleNote};
+use super::notes::{Branch, FormNote, Heir, Label, Note, Point, RoleNote};
 use crate::identity::ClusterId;
 use crate::mvcc::timeline::Timeline;
 use crate::place::Found;
@@ -42,6 +42,8 @@ pub struct Catalog {
     pub listed: BTreeMap<Part, Vec<PieceName>>,
     pub timelines: BTreeMap<Branch, Timeline>,
     pub(super) labels: BTreeMap<Name, Label>,
+    /// The newest note about the form of the uploads.
+    pub(super) form: Option<FormNote>,
     pub(super) heirs: Vec<Heir>,
     pub(super) abandoned: Vec<Point>,
     pub(super) roles: Vec<RoleNote>,
@@ -64,6 +66,7 @@ impl Catalog {
         match note {
             Note::Timeline(timeline) => self.timelines.extend([(Branch::of(&timeline), timeline)]),
             Note::Label(name, label) => self.labels.extend([(name, label)]),
+            Note::Form(form) => self.form = self.form.max(Some(form)),
             Note::Heir(heir) => self.heirs.push(heir),
             Note::Abandoned(point) => self.abandoned.push(point),
             Note::Role(role) => self.roles.push(role),

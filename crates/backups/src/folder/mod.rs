@@ -11,6 +11,7 @@
 //! | `windows`, `times` | which times in the names can be trusted; the state that a time selects |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
+//! | `form` | whether the names show that a folder is encrypted |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
 //! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
 //! | `last_changes` | the changes that decide the state after some pieces |
@@ -25,6 +26,7 @@ mod catalog;
 mod choice;
 mod decoder;
 mod fetch;
+pub mod form;
 mod history;
 mod last_changes;
 mod ledger;

@@ -63,11 +63,20 @@ pub struct SavedRole {
     pub is_halted: bool,
 }
 
+/// Whether members encrypt their uploads. Of several, the highest is the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FormNote {
+    /// Number of the change of form, from 1.
+    pub turn: u64,
+    pub is_encrypted: bool,
+}
+
 /// A file in the subfolder.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Note {
     Timeline(Timeline),
     Label(Name, Label),
+    Form(FormNote),
     Heir(Heir),
     /// An operator has given up the history whose last change this is.
     Abandoned(Point),
@@ -102,6 +111,9 @@ impl fmt::Display for Note {
             }
             Self::Label(name, Label { timeline, index, follows }) => {
                 write!(f, "{FOLDER}/{name}.t{timeline}-i{index}-{}.label", ClusterId(follows))
+            }
+            Self::Form(FormNote { turn, is_encrypted }) => {
+                write!(f, "{FOLDER}/n{turn}.{}", if is_encrypted { "encrypted" } else { "plain" })
             }
             Self::Heir(Heir { cluster, start, of }) => {
                 write!(f, "{FOLDER}/{cluster}-r{start}-of-{}-r{}.heir", of.branch, of.revision)
@@ -151,6 +163,9 @@ impl Note {
                     Name::parse(backup)?,
                     Label { timeline, index: after("i", index)?, follows: cluster(follows)?.0 },
                 )
+            }
+            ("encrypted" | "plain", &[turn]) => {
+                Self::Form(FormNote { turn: after("n", turn)?, is_encrypted: kind == "encrypted" })
             }
             ("heir", &[id, start, "of", parent, timeline, revision]) => Self::Heir(Heir {
                 cluster: cluster(id)?,

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 
 use super::catalog::{Catalog, Undecided};
 use super::decoder::Decoder;
+use super::form::{Form, missing_note};
 use super::lineage::Lineage;
 use super::names::{Descent, Part, PieceName};
 use super::notes::{self, Note};
@@ -56,11 +57,8 @@ impl Folder {
         self.catalog_with(BTreeMap::new()).await
     }
 
-    /// Returns the names in the folder. The pieces of the parts in `listed` are not listed again.
-    pub async fn catalog_with(
-        &self,
-        mut listed: BTreeMap<Part, Vec<PieceName>>,
-    ) -> Result<Catalog, PlaceError> {
+    /// Returns the names in the folder and its notes, without any pieces.
+    pub async fn outline(&self) -> Result<Catalog, PlaceError> {
         let listing = self.contents().await?;
         let mut catalog = Catalog::new(listing.files, &listing.folders);
         // A note is written before the uploads that need it, so it is listed after them.
@@ -71,6 +69,15 @@ impl Folder {
                 .filter_map(|name| Note::parse(name))
                 .for_each(|note| catalog.add(note));
         }
+        Ok(catalog)
+    }
+
+    /// Returns the names in the folder. The pieces of the parts in `listed` are not listed again.
+    pub async fn catalog_with(
+        &self,
+        mut listed: BTreeMap<Part, Vec<PieceName>>,
+    ) -> Result<Catalog, PlaceError> {
+        let mut catalog = self.outline().await?;
         listed.retain(|part, _| catalog.parts.binary_search(part).is_ok());
         catalog.listed = listed;
         let ends = catalog.ends().filter(|part| !catalog.listed.contains_key(part)).collect();
@@ -172,6 +179,15 @@ impl Folder {
     /// Writes a note.
     pub async fn note(&self, note: &Note) -> Result<(), PlaceError> {
         self.put(&self.at(note), Bytes::new(), Duration::ZERO).await.map(drop)
+    }
+
+    /// Makes the listing show the form of the uploads that follow.
+    pub async fn note_form(&self, catalog: &mut Catalog, own: Form) -> Result<(), PlaceError> {
+        if let Some(note) = missing_note(catalog, own) {
+            self.note(&note).await?;
+            catalog.add(note);
+        }
+        Ok(())
     }
 
     /// Records that a cluster, which has changed nothing up to the revision `start`, takes the place of another one.
