@@ -21,7 +21,9 @@ impl Embedded {
     /// Saves a backup with every write that was acknowledged before, and returns its revision. `place` is a path, or with
     /// the feature `clouds` a name such as `s3://BUCKET/NAME`. An existing backup is replaced when the new one is complete.
     /// A folder gets a new file, with the time in its name.
-    /// For `age+s3://…` or `age+file://PATH`, it is encrypted to the keys of the setting `backup-key-file`.
+    ///
+    /// With the setting `backup-key-file`, the backup is encrypted to its keys. `age+s3://…` and `age+file://PATH` fail
+    /// without that setting. [`Client::snapshot`](crate::client::Client::snapshot) always gives plain text.
     ///
     /// The setting `backup-to` makes the members save backups by themselves.
     ///
@@ -50,9 +52,11 @@ fn places(local: &Local) -> Places {
     Places::real().with_key_file(local.backup_key_file.clone())
 }
 
-/// Returns the file that a backup to `place` becomes.
+/// Returns the file that a backup to `place` becomes. It is encrypted if there is a key file, which must then be usable.
 pub(crate) async fn destination(places: &Places, place: &Place) -> Result<Place, Error> {
-    places.file_for(place, SystemClock.unix_millis()).await.map_err(|error| of_place(&error))
+    let place = place.with_encryption(place.is_encrypted() || places.key_names().is_some());
+    places.check_keys(&place).await.map_err(|error| of_place(&error))?;
+    places.file_for(&place, SystemClock.unix_millis()).await.map_err(|error| of_place(&error))
 }
 
 async fn backup(local: &Local, place: &Place) -> Result<i64, Error> {

@@ -34,12 +34,22 @@ use crate::storage::replace_file_with;
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct DataDir(PathBuf);
+pub struct DataDir {
+    path: PathBuf,
+    backup_key_file: Option<PathBuf>,
+}
 
 impl DataDir {
     /// Names a directory, without reading it.
     pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self(path.into())
+        Self { path: path.into(), backup_key_file: None }
+    }
+
+    /// Names the file with the keys to which [`DataDir::backup`] encrypts. The default is the variable
+    /// `SETSTONE_BACKUP_KEY_FILE`.
+    #[must_use]
+    pub fn backup_key_file(self, path: impl Into<PathBuf>) -> Self {
+        Self { backup_key_file: Some(path.into()), ..self }
     }
 
     /// Returns the cluster that the directory belongs to. A recovery changes it.
@@ -47,7 +57,7 @@ impl DataDir {
     /// # Errors
     /// [`Error::Disk`] if it belongs to none, or cannot be read.
     pub fn cluster(&self) -> Result<ClusterId, Error> {
-        Ok(member_of(&self.0)?.cluster)
+        Ok(member_of(&self.path)?.cluster)
     }
 
     /// Asks the member to continue alone, as a new cluster that the others then join. **This can lose acknowledged
@@ -60,7 +70,7 @@ impl DataDir {
     /// [`Error::Disk`] if the directory does not belong to `cluster`, [`Error::Storage`] if it cannot be written.
     pub fn recover(&self, cluster: ClusterId, gone: &[impl AsRef<str>]) -> Result<(), Error> {
         let gone = gone.iter().map(|name| name.as_ref().to_owned()).collect();
-        submit(&self.0, &Request::Recover(recovery(&self.0, cluster, gone)?))
+        submit(&self.path, &Request::Recover(recovery(&self.path, cluster, gone)?))
     }
 
     /// Lets the members create a cluster although an earlier one may have left data, for example newer backups in the folder
@@ -72,20 +82,22 @@ impl DataDir {
     /// # Errors
     /// [`Error::Disk`] if the directory already belongs to a cluster, [`Error::Storage`] if it cannot be written.
     pub fn bootstrap(&self) -> Result<(), Error> {
-        submit(&self.0, &bootstrap(&self.0)?)
+        submit(&self.path, &bootstrap(&self.path)?)
     }
 
     /// Saves a backup with every write that the stopped member holds, and returns its revision. `place` is as for
-    /// [`Embedded::backup`](crate::client::Embedded::backup), but without `age+`. It only reads the directory, and
-    /// keeps temporary files in `TMPDIR`.
+    /// [`Embedded::backup`](crate::client::Embedded::backup). With [a key file](DataDir::backup_key_file), the
+    /// backup is encrypted. The call only reads the directory, and keeps temporary files in `TMPDIR`.
     ///
     /// # Errors
     /// [`Error::Locked`] while the member runs, [`Error::Disk`] if its files are damaged, and those of `Embedded::backup`.
     pub async fn backup(&self, place: &str) -> Result<i64, Error> {
         let place = place.parse::<Place>().map_err(Error::Invalid)?;
-        let places = Places::real();
+        let variable = || std::env::var_os("SETSTONE_BACKUP_KEY_FILE").filter(|path| !path.is_empty());
+        let key_file = self.backup_key_file.clone().or_else(|| variable().map(Into::into));
+        let places = Places::real().with_key_file(key_file);
         let file = destination(&places, &place).await?;
-        let mut reading = Reading::of(&self.0, false).await?;
+        let mut reading = Reading::of(&self.path, false).await?;
         write(&mut reading.saved.backup, &places, &file).await.map_err(|Unwritten(error)| error)?;
         Ok(reading.saved.backup.revision())
     }

@@ -63,3 +63,28 @@ async fn a_service_starts_behind_its_backups_only_on_request() {
     assert!(matches!(directory.bootstrap(), Err(Error::Disk(_))));
     node.shutdown().await;
 }
+
+#[tokio::test]
+#[cfg(feature = "encryption")]
+async fn backups_of_a_running_and_a_stopped_member_are_encrypted_if_a_key_is_set() {
+    use age::secrecy::ExposeSecret as _;
+    let root = tempfile::tempdir().unwrap();
+    let [keys, data, running, stopped] =
+        ["keys", "data", "running", "stopped"].map(|name| root.path().join(name).display().to_string());
+    let node = Node::builder().data_dir(&data).set("backup-key-file", &keys).start().await.unwrap();
+    node.client().put("k", "v").await.unwrap();
+    node.client().backup(&running).await.unwrap_err();
+    assert!(!std::fs::exists(&running).unwrap(), "a missing key file is no reason for plain text");
+
+    #[allow(deprecated)] // Post-quantum keys are slow without optimization.
+    std::fs::write(&keys, age::x25519::Identity::generate().to_string().expose_secret()).unwrap();
+    node.client().backup(&running).await.unwrap();
+    node.shutdown().await;
+    DataDir::new(&data).backup_key_file(&keys).backup(&stopped).await.unwrap();
+    for file in [running, stopped] {
+        assert!(std::fs::read(&file).unwrap().starts_with(b"age-encryption.org/"), "{file}");
+        let seeded = Node::builder().in_memory().set("seed", &file).set("seed-key-file", &keys);
+        let copy = seeded.start().await.unwrap();
+        assert_eq!(copy.client().get("k").await.unwrap().unwrap().value, "v");
+    }
+}
