@@ -441,7 +441,7 @@ tests:
           - exp_labels: {job: old, severity: critical}
             exp_annotations:
               summary: The cluster old does not follow its source, because it may have the only copy of some writes.
-              description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
+              description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save --allow-unconfirmed` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
 
   - name: a certificate of a year has 14 days left after an hour, and is replaced after two
     interval: 1m

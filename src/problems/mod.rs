@@ -229,7 +229,7 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
             Code::Demoted.at("", format!("the cluster serves no keys; the primary is {primary}"));
         if is_halted {
             problem.next_step =
-                "it may have writes that the primary lacks. Save them with `setstone snapshot save`; \
+                "it may have writes that the primary lacks. Save them with `setstone snapshot save --allow-unconfirmed`; \
                                  `setstone standby reload --from PRIMARY` then discards them"
                     .into();
         }

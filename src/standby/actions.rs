@@ -379,8 +379,8 @@ impl Actions {
             )));
         }
         let text = format!(
-            "The cluster is demoted at revision {}; the primary is {primary}. `setstone snapshot save` saves its data. \
-             `setstone standby reload` discards that, and makes it a standby",
+            "The cluster is demoted at revision {}; the primary is {primary}. `setstone snapshot save --allow-unconfirmed` \
+             saves its data. `setstone standby reload` discards that, and makes it a standby",
             ours.revision
         );
         Ok(Done::at(ours.revision, text))

@@ -129,10 +129,28 @@ fn commands_that_show_keys_work_at_a_standby_and_say_that_they_may_be_old() {
 }
 
 #[test]
+fn a_standby_that_reports_a_lag_replaces_a_backup_only_if_that_is_allowed() {
+    // Without a copier, the lag is unknown.
+    let (west, folder) =
+        (Member::start(&["--memory", "--initial-role", "standby"]), tempfile::tempdir().unwrap());
+    let file = folder.path().join("backup.db").display().to_string();
+    std::fs::write(&file, "newer").unwrap();
+    assert_fails(
+        &west.run(&["snapshot", "save", &file]),
+        1,
+        "Save from the primary, or add --allow-unconfirmed",
+    );
+    assert_eq!(std::fs::read(&file).unwrap(), b"newer");
+    let saved = west.run(&["snapshot", "save", &file, "--allow-unconfirmed", "--json"]);
+    let said: Value = serde_json::from_slice(&saved.stdout).unwrap();
+    assert!(said["confirmed"] == false && stderr(&saved).contains("behind its source"), "{saved:?}");
+}
+
+#[test]
 fn the_check_of_a_backup_works_at_a_standby() {
     let ((_east, west), folder) = (pair(), tempfile::tempdir().unwrap());
     let file = folder.path().join("backup.db").display().to_string();
-    west.must(&format!("snapshot save {file}"));
+    west.must(&format!("snapshot save {file} --allow-unconfirmed"));
     let checked = west.run(&["snapshot", "status", &file, "--compare"]);
     assert!(stderr(&checked).contains("the same keys at revision 3"), "{checked:?}");
 }

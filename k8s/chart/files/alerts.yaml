@@ -253,7 +253,7 @@ groups:
           severity: critical
         annotations:
           summary: The cluster {{ $labels.job }} does not follow its source, because it may have the only copy of some writes.
-          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
+          description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save --allow-unconfirmed` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
       - alert: SetstoneTwoPrimaries
         expr: max by (namespace, job) (setstone_problems{code="two_primaries"}) > 0
         # A single report of a copier counts for a minute.

@@ -1,6 +1,7 @@
 //! `setstone snapshot`: saves a snapshot of one member's store; lists, verifies and restores saved ones.
 
 mod check;
+mod doubt;
 mod encryption;
 mod forms;
 mod list;
@@ -21,6 +22,7 @@ use setstone_base::env::{Clock as _, Files as _};
 use setstone_base::error::Error;
 use setstone_base::limits;
 
+use self::doubt::Doubt;
 use self::encryption::FormOption;
 use super::restore;
 use crate::Global;
@@ -74,7 +76,7 @@ enum Command {
         /// If the directory is damaged, save what is left, and list the keys that could not be saved
         #[arg(long, requires = "data_dir")]
         salvage: bool,
-        /// Save what the member has, even if no quorum confirms that it has every acknowledged write
+        /// Save what the member has, even if it may lack acknowledged writes: without a quorum, or at a standby that lags
         #[arg(long, conflicts_with = "data_dir")]
         allow_unconfirmed: bool,
         #[command(flatten)]
@@ -245,15 +247,14 @@ async fn save(
     let started = Instant::now();
     let member = Connection::new(endpoint.clone(), &global.options()?);
     let working = Working::on("waiting for the member");
-    // A linearizable read that needs no permission. After it, the member has every write that was acknowledged.
-    let unconfirmed = member.members().await.err();
+    let unconfirmed = Doubt::about(&member).await;
     // If the member sends no snapshot at all, that error says more.
     let answer = member.snapshot().await.map_err(refused)?;
     working.end();
-    if let Some(error) = unconfirmed.as_ref().filter(|_| !allow_unconfirmed) {
+    if let Some(Doubt { reason, instead }) = unconfirmed.as_ref().filter(|_| !allow_unconfirmed) {
         let text = format!(
-            "no quorum has confirmed that {endpoint} has the newest writes ({error}); nothing was saved. Save from \
-             another member, or add --allow-unconfirmed to save what this one has"
+            "{endpoint} may lack the newest writes, so nothing was saved: {reason}. Save from {instead}, or add \
+             --allow-unconfirmed to save what this member has"
         );
         return Err(Failure::new(Exit::Failed, text));
     }
@@ -262,10 +263,9 @@ async fn save(
     let mut upload = places.create(place, snapshot.remaining()).await?;
     let received = receive(&mut snapshot, &mut upload).await;
     let bytes = upload.conclude(received).await?;
-    if let Some(error) = &unconfirmed {
+    if let Some(Doubt { reason, instead }) = &unconfirmed {
         eprintln!(
-            "Warning: the backup may lack the newest writes, because no quorum has confirmed the member's state \
-             ({error}). If other members serve, save from one of them"
+            "Warning: the backup may lack the newest writes: {reason}. If you can, save from {instead}"
         );
     }
     let place = place.with_encryption(false);

@@ -66,7 +66,7 @@ Example:
     Demote(Source),
     /// Discard the data of this standby, and load the source as it is now
     #[command(after_help = "\
-A halted or demoted cluster may have the only copy of some writes. `setstone snapshot save` saves them.
+A halted or demoted cluster may have the only copy of some writes. `setstone snapshot save --allow-unconfirmed` saves them.
 
 Example:
   setstone --endpoints east:2379 standby reload --from west:2379 --dry-run")]
