@@ -44,11 +44,32 @@ impl Periodic {
         samples.drain(..old.saturating_sub(1));
     }
 
+    /// Returns the newest revision that is known to be as old as the period.
+    fn expired(self, timers: &Timers) -> Option<i64> {
+        let old = timers.samples.first().filter(|sample| between(sample.time, timers.now) >= self.0);
+        old.map(|sample| sample.revision)
+    }
+
     /// Returns the revision to compact now, if compaction is due. The store is `compacted` up to a revision.
     fn due(self, timers: &Timers, compacted: i64) -> Option<i64> {
-        let old = timers.samples.first().filter(|sample| between(sample.time, timers.now) >= self.0)?;
-        (old.revision > compacted && between(timers.compacted, timers.now) >= self.0.min(HOUR))
-            .then_some(old.revision)
+        let has_rested = between(timers.compacted, timers.now) >= self.0.min(HOUR);
+        self.expired(timers).filter(|revision| *revision > compacted && has_rested)
+    }
+}
+
+/// Returns the highest revision at which a compaction removes nothing that `retention` covers. History of an unknown age
+/// counts as covered.
+pub(super) fn uncovered(consensus: &Consensus, retention: Option<AutoCompaction>) -> i64 {
+    let (content, revision) = consensus.machine().with_state(|state| (state.restored(), state.revision()));
+    match retention {
+        None => revision,
+        Some(AutoCompaction::Revision(kept)) => revision.saturating_sub(kept),
+        Some(AutoCompaction::Periodic(period)) => {
+            let (periodic, mut timers) = (Periodic(period), consensus.offered_timers());
+            // This drops the samples of another history.
+            periodic.record(&mut timers, content, revision);
+            periodic.expired(&timers).unwrap_or(0)
+        }
     }
 }
 

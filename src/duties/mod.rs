@@ -77,7 +77,7 @@ pub(crate) fn start(
         progress: std::sync::Arc::default(),
     });
     if compact_near_quota {
-        quota::start(consensus, maintenance.quota());
+        quota::start(consensus, maintenance);
         let bound =
             history_memory.bytes(maintenance).map(|bytes| history::HistoryBound::new(bytes, uploads.clone()));
         consensus.spawn(Task::IndexMemory, memory::run(consensus.clone(), bound));

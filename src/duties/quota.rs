@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::quota_plan::{Quota, Remedy, Situation, Step};
+use super::compactor;
+use super::quota_plan::{Kept, Quota, Remedy, Situation, Step};
+use crate::config::{AutoCompaction, Maintenance};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::alarm::{AlarmCommand, Cause};
@@ -16,15 +18,16 @@ use crate::mvcc::{Measure, Survey};
 use crate::raft::Consensus;
 use crate::supervisor::Task;
 
-/// Starts the tasks. `quota` is in bytes; a negative number means none.
-pub(super) fn start(consensus: &Consensus, quota: i64) {
+/// Starts the tasks.
+pub(super) fn start(consensus: &Consensus, maintenance: &Maintenance) {
     // Without a quota there may still be an alarm from the time when there was one.
-    let quota = Quota(u64::try_from(quota).unwrap_or(u64::MAX));
+    let quota = Quota(u64::try_from(maintenance.quota()).unwrap_or(u64::MAX));
     consensus.room().headroom.enable(quota.0);
     let keeper = Keeper {
         consensus: consensus.clone(),
         quota,
-        next_survey: quota.next_survey(0, 0),
+        retention: maintenance.auto_compaction,
+        next_survey: quota.next_survey(0, Kept::default()),
         live: 0,
         surveyed: None,
         logged: None,
@@ -55,6 +58,7 @@ pub(super) async fn defragment_standby(consensus: Consensus, quota: i64) {
 struct Keeper {
     consensus: Consensus,
     quota: Quota,
+    retention: Option<AutoCompaction>,
     /// See [`Quota::next_survey`].
     next_survey: u64,
     /// Live bytes at the last survey.
@@ -106,7 +110,7 @@ impl Keeper {
         let now = self.situation(wanted);
         if now.used < self.live {
             // Keys were deleted and compacted since the last survey, so its figures no longer hold.
-            (self.live, self.next_survey) = (0, self.quota.next_survey(0, 0));
+            (self.live, self.next_survey) = (0, self.quota.next_survey(0, Kept::default()));
         }
         let state = (figures.revision, figures.compacted, now.has_alarm);
         match self.quota.step(now, self.next_survey, self.surveyed != Some(state)) {
@@ -141,7 +145,9 @@ impl Keeper {
     async fn act(&mut self, now: Situation, survey: &Survey) -> Result<bool, Error> {
         let (live, headroom) = (survey.live(), &self.consensus.room().headroom);
         self.live = live;
-        let compaction = match self.quota.remedy(now, live) {
+        let uncovered = survey.freed_at(compactor::uncovered(&self.consensus, self.retention));
+        let kept = Kept { live, retained: now.used.saturating_sub(uncovered) };
+        let compaction = match self.quota.remedy(now, kept) {
             Remedy::Free(bytes) => survey.revision_that_frees(bytes).map(|revision| (revision, bytes)),
             Remedy::Nothing => None,
             Remedy::Refuse => {
@@ -156,7 +162,7 @@ impl Keeper {
         let Some((revision, bytes)) = compaction else {
             // The write that has waited meanwhile asks again if this does not refuse it.
             headroom.take_wanted();
-            self.next_survey = self.quota.next_survey(now.used, live);
+            self.next_survey = self.quota.next_survey(now.used, kept);
             return Ok(false);
         };
         let request = Request::anonymous(Command::Compact(Compact { revision, physical: false }));
@@ -166,7 +172,7 @@ impl Keeper {
             Err(Error::Refused(Refusal::Compacted)) => {}
             Err(error) => return Err(error),
         }
-        self.next_survey = self.quota.next_survey(now.used - bytes, live);
+        self.next_survey = self.quota.next_survey(now.used - bytes, kept);
         Ok(true)
     }
 

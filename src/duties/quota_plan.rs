@@ -1,7 +1,7 @@
 //! Decisions of `--compact-near-quota` (docs/design/quota.md). Pure; [`super::quota`] acts on them.
 //!
 //! Sizes are bytes in use. *Live* bytes are those that no compaction frees. The rest is history, which may take the
-//! room between the live bytes and [`Quota::full`].
+//! room between the live bytes and [`Quota::full`]. History that a retention covers stays until that room is used up.
 
 use crate::limits;
 
@@ -18,6 +18,14 @@ pub(super) struct Situation {
     pub(super) leads: bool,
     /// Whether an alarm is raised that a member has raised for its quota.
     pub(super) has_alarm: bool,
+}
+
+/// What a survey has found.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Kept {
+    pub(super) live: u64,
+    /// The live bytes, and the history that a retention covers.
+    pub(super) retained: u64,
 }
 
 /// What a member does in a [`Situation`].
@@ -66,10 +74,24 @@ impl Quota {
         self.full().saturating_sub(live)
     }
 
-    /// Returns the size at which the leader makes the next survey, after one that has left `used` bytes: when history
-    /// would take three quarters of its room. The last quarter takes the writes until the compaction has ended.
-    pub(super) fn next_survey(self, used: u64, live: u64) -> u64 {
-        (live + self.room(live) / 4 * 3).max(used.saturating_add(self.worthwhile()))
+    /// Returns the size to which a store with room is compacted: history keeps 3/8 of its room, or all that is retained.
+    fn usual(self, kept: Kept) -> u64 {
+        (kept.live + self.room(kept.live) / 8 * 3).max(kept.retained)
+    }
+
+    /// Returns the size to which a store of `used` bytes is compacted. Retained history yields only if it fills the store
+    /// by itself, and then only a quarter of its room.
+    fn target(self, used: u64, kept: Kept) -> u64 {
+        let lacks_room = used >= self.full() && kept.retained.saturating_add(self.worthwhile()) > self.full();
+        let most = if lacks_room { kept.live + self.room(kept.live) / 4 * 3 } else { u64::MAX };
+        self.usual(Kept { retained: kept.retained.min(most), ..kept })
+    }
+
+    /// Returns the size at which the leader makes the next survey, after one that has left `used` bytes. Without a
+    /// retention, history then takes three quarters of its room. The rest takes the writes until the compaction has ended.
+    pub(super) fn next_survey(self, used: u64, kept: Kept) -> u64 {
+        let grown = self.usual(kept).saturating_add(self.room(kept.live) / 8 * 3);
+        grown.min(self.full()).max(used.saturating_add(self.worthwhile()))
     }
 
     fn is_blocked(self, now: Situation) -> bool {
@@ -86,23 +108,23 @@ impl Quota {
         if is_due || self.is_blocked(now) { Step::Survey } else { Step::Wait }
     }
 
-    /// Decides what to do after a survey that has found `live` bytes.
-    pub(super) fn remedy(self, now: Situation, live: u64) -> Remedy {
+    /// Decides what to do after a survey.
+    pub(super) fn remedy(self, now: Situation, kept: Kept) -> Remedy {
+        let live = kept.live;
         if live > self.full() {
             return if self.is_blocked(now) && !now.has_alarm { Remedy::Raise } else { Remedy::Nothing };
         }
-        // Half of the history that starts a survey.
-        let usual = live + self.room(live) / 8 * 3;
+        let target = self.target(now.used, kept);
         let needed = if now.has_alarm {
             Some(self.relieved()).filter(|relieved| live <= *relieved)
         } else {
             (self.is_blocked(now) && now.wanted <= self.room(live)).then(|| self.full() - now.wanted)
         };
         match needed {
-            Some(most) if now.used > most => Remedy::Free(now.used - usual.min(most)),
+            Some(most) if now.used > most => Remedy::Free(now.used - target.min(most)),
             // No write needs the room while the alarm stays.
             None if now.has_alarm => Remedy::Nothing,
-            _ if now.used.saturating_sub(usual) >= self.worthwhile() => Remedy::Free(now.used - usual),
+            _ if now.used.saturating_sub(target) >= self.worthwhile() => Remedy::Free(now.used - target),
             _ if self.is_blocked(now) => Remedy::Refuse,
             _ => Remedy::Nothing,
         }
@@ -123,6 +145,10 @@ mod tests {
     /// It is full at 3,000, and relieved at 2,800.
     const QUOTA: Quota = Quota(3_200);
 
+    fn without_retention(live: u64) -> Kept {
+        Kept { live, retained: live }
+    }
+
     fn leader(used: u64) -> Situation {
         Situation { used, leads: true, ..Situation::default() }
     }
@@ -137,7 +163,7 @@ mod tests {
 
     #[test]
     fn the_leader_acts_early_and_a_follower_only_for_a_write() {
-        let first = QUOTA.next_survey(0, 0);
+        let first = QUOTA.next_survey(0, Kept::default());
         for (now, has_changed, step) in [
             (leader(2_249), true, Step::Wait),
             (leader(2_250), true, Step::Survey),
@@ -170,17 +196,38 @@ mod tests {
             (alarmed(2_801), 2_800, Remedy::Free(1)),
             (alarmed(3_199), 0, Remedy::Free(2_074)),
         ] {
-            assert_eq!(QUOTA.remedy(now, live), remedy, "{now:?} with {live}");
+            assert_eq!(QUOTA.remedy(now, without_retention(live)), remedy, "{now:?} with {live}");
         }
     }
 
     #[test]
+    fn retained_history_yields_only_when_the_store_is_about_to_lack_room() {
+        for (now, live, retained, remedy) in [
+            (leader(2_250), 0, 2_250, Remedy::Nothing),
+            (leader(2_999), 0, 2_999, Remedy::Nothing),
+            (leader(3_000), 0, 3_000, Remedy::Free(750)),
+            (leader(3_000), 2_200, 3_000, Remedy::Free(200)),
+            (leader(2_250), 0, 500, Remedy::Free(1_125)),
+            (leader(2_250), 0, 2_000, Remedy::Free(250)),
+            (leader(3_000), 0, 2_900, Remedy::Free(100)),
+            (leader(3_000), 0, 2_901, Remedy::Free(750)),
+            (writing(2_500, 700), 0, 2_500, Remedy::Free(200)),
+            (writing(2_800, 900), 2_200, 2_800, Remedy::Refuse),
+            (alarmed(2_900), 0, 2_900, Remedy::Free(100)),
+        ] {
+            assert_eq!(QUOTA.remedy(now, Kept { live, retained }), remedy, "{now:?}, {live}, {retained}");
+        }
+        let all = Kept { live: 0, retained: 2_250 };
+        assert_eq!(QUOTA.next_survey(2_250, all), QUOTA.full(), "an earlier survey would free nothing");
+    }
+
+    #[test]
     fn a_store_that_fills_with_live_data_is_surveyed_a_few_times_and_never_compacted() {
-        let (mut next, mut surveys) = (QUOTA.next_survey(0, 0), 0);
+        let (mut next, mut surveys) = (QUOTA.next_survey(0, Kept::default()), 0);
         for used in 0..QUOTA.0 {
             if QUOTA.step(leader(used), next, true) == Step::Survey {
-                assert_eq!(QUOTA.remedy(leader(used), used), Remedy::Nothing);
-                (next, surveys) = (QUOTA.next_survey(used, used), surveys + 1);
+                assert_eq!(QUOTA.remedy(leader(used), without_retention(used)), Remedy::Nothing);
+                (next, surveys) = (QUOTA.next_survey(used, without_retention(used)), surveys + 1);
             }
         }
         assert_eq!(surveys, 5);
@@ -200,11 +247,12 @@ mod tests {
         fn a_waiting_write_gets_room_or_is_refused(
             live in 0..4_000_u64,
             history in 0..4_000_u64,
+            covered in 0..4_000_u64,
             wanted in 1..4_000_u64,
         ) {
             let now = writing(live + history, wanted);
             let can_fit = wanted <= QUOTA.room(live);
-            match QUOTA.remedy(now, live) {
+            match QUOTA.remedy(now, Kept { live, retained: live + covered.min(history) }) {
                 Remedy::Free(bytes) => {
                     prop_assert!((QUOTA.worthwhile()..=history).contains(&bytes));
                     prop_assert!(!can_fit || now.used - bytes + wanted < QUOTA.0);
@@ -216,9 +264,14 @@ mod tests {
         }
 
         #[test]
-        fn the_alarm_goes_if_and_only_if_live_data_leaves_room(live in 0..4_000_u64, history in 0..4_000_u64) {
+        fn the_alarm_goes_if_and_only_if_live_data_leaves_room(
+            live in 0..4_000_u64,
+            history in 0..4_000_u64,
+            covered in 0..4_000_u64,
+        ) {
             let used = live + history;
-            let freed = if let Remedy::Free(bytes) = QUOTA.remedy(alarmed(used), live) { bytes } else { 0 };
+            let kept = Kept { live, retained: live + covered.min(history) };
+            let freed = if let Remedy::Free(bytes) = QUOTA.remedy(alarmed(used), kept) { bytes } else { 0 };
             prop_assert!(freed <= history);
             prop_assert_eq!(QUOTA.step(alarmed(used - freed), 0, true) == Step::Disarm, live <= QUOTA.relieved());
         }

@@ -1,17 +1,18 @@
 //! `compact-near-quota`: history does not fill the store, and the alarm of the quota ends with its cause.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use harness::waiting::until;
 
 use super::Cluster;
 use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
-use crate::config::Config;
-use crate::config::Data;
+use crate::config::{AutoCompaction, Config, Data};
 use crate::env::Files as _;
 use crate::env::simulated::noise;
 use crate::proto::content::item::Item as Kind;
 use crate::proto::content::{Change, Head, Item, Repeat};
-use crate::world::{apply, story};
+use crate::world::{advance, apply, story};
 use crate::{Error, Node};
 
 const KIB: usize = 1 << 10;
@@ -108,6 +109,58 @@ async fn overwriting_never_fills_the_store_and_recent_history_stays() {
     assert!(is_compacted(&store, 100).await);
     assert_eq!(alarms(&store).await, []);
     cluster.shutdown().await;
+}
+
+async fn start_with_retention(retention: AutoCompaction) -> Cluster {
+    let configure = |config: &mut Config| {
+        set_quota(config, MIB, true);
+        config.tuning.maintenance.auto_compaction = Some(retention);
+    };
+    Cluster::with(1, configure).await
+}
+
+#[apply(story!)]
+async fn retained_history_outlasts_a_delete_and_a_restart_and_yields_to_writes() {
+    for retention in [AutoCompaction::Periodic(Duration::from_hours(24)), AutoCompaction::Revision(1_000)] {
+        let mut cluster = start_with_retention(retention).await;
+        overwrite(&cluster.node(0).client(), 13, 1, 64 * KIB).await;
+        assert_eq!(cluster.node(0).client().delete_prefix("k").await.unwrap(), 13);
+        restart(&mut cluster, MIB, true).await;
+        advance(Duration::from_secs(5)).await;
+        let store = cluster.node(0).client();
+        assert!(!is_compacted(&store, 2).await, "{retention:?}");
+
+        for _ in 0..40 {
+            let revision = write(&store, "k", 64 * KIB).await.expect("room");
+            // Without a retention, six of these values would stay.
+            assert!(revision < 30 || !is_compacted(&store, revision - 9).await, "at {revision}");
+        }
+        assert!(is_compacted(&store, 30).await);
+        assert_eq!(alarms(&store).await, []);
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn history_beyond_the_retention_goes_early() {
+    let period = Duration::from_secs(20);
+    for retention in [AutoCompaction::Periodic(period), AutoCompaction::Revision(2)] {
+        let cluster = start_with_retention(retention).await;
+        let store = cluster.node(0).client();
+        // With these writes, periodic compactions come at about 20, 40 and 60 seconds.
+        for seconds in [21, 7] {
+            write(&store, "clock", 1).await.expect("room");
+            advance(Duration::from_secs(seconds)).await;
+        }
+        let oldest = write(&store, "k0", 64 * KIB).await.expect("room");
+        overwrite(&store, 1, 9, 64 * KIB).await;
+        advance(Duration::from_secs(27)).await;
+        assert!(!is_compacted(&store, oldest).await, "{retention:?}");
+        overwrite(&store, 1, 2, 64 * KIB).await;
+        advance(Duration::from_secs(1)).await;
+        assert!(is_compacted(&store, oldest).await, "{retention:?}");
+        cluster.shutdown().await;
+    }
 }
 
 #[apply(story!)]

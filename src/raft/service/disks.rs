@@ -40,6 +40,11 @@ impl Consensus {
         *self.inner.offered_timers.lock() = timers;
     }
 
+    /// Returns what this member has last offered.
+    pub(crate) fn offered_timers(&self) -> Timers {
+        self.inner.offered_timers.lock().clone()
+    }
+
     /// Returns the timers of a peer; `None` if it does not answer.
     pub(crate) async fn timers_of(&self, peer: NodeId) -> Option<Timers> {
         let (channel, envelope) = self.inner.peers.channel(peer).ok()?;
