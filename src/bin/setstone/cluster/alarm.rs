@@ -2,9 +2,9 @@
 
 use std::io::Write;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
-use setstone::client::{Alarm, Client, Header};
+use setstone::client::{Alarm, AlarmKind, Client, Header};
 
 use crate::Global;
 use crate::exit::{Exit, Failure};
@@ -31,8 +31,30 @@ pub(crate) struct Arguments {
 enum Command {
     /// List all alarms
     List,
-    /// Disarm all alarms
-    Disarm,
+    /// Disarm the alarm NOSPACE, or the named one. `setstone etcdctl alarm disarm` disarms all
+    Disarm {
+        /// Disarming CORRUPT lets members serve although their stores may differ (default: NOSPACE)
+        #[arg(value_name = "ALARM", ignore_case = true)]
+        named: Option<Named>,
+    },
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "UPPER")]
+enum Named {
+    NoSpace,
+    Corrupt,
+}
+
+/// Returns the kinds of alarms to disarm.
+fn kinds(named: Option<Named>, is_etcdctl: bool) -> Result<&'static [AlarmKind], Failure> {
+    match (named, is_etcdctl) {
+        (None, true) => Ok(&[AlarmKind::NoSpace, AlarmKind::Corrupt]),
+        // The text of etcdctl.
+        (Some(_), true) => Err(Failure::usage("alarm disarm command accepts no arguments")),
+        (None | Some(Named::NoSpace), false) => Ok(&[AlarmKind::NoSpace]),
+        (Some(Named::Corrupt), false) => Ok(&[AlarmKind::Corrupt]),
+    }
 }
 
 pub(crate) async fn run(
@@ -44,14 +66,23 @@ pub(crate) async fn run(
     let raised = client.alarms().await?;
     match arguments.command {
         Command::List => print(&raised.header, &raised.value, global, out)?,
-        Command::Disarm => {
+        Command::Disarm { named } => {
+            let kinds = kinds(named, global.etcdctl.is_etcdctl)?;
+            let (chosen, spared): (Vec<_>, Vec<_>) =
+                raised.value.into_iter().partition(|alarm| kinds.contains(&alarm.kind));
             let (mut header, mut disarmed) = (raised.header, Vec::new());
-            for alarm in raised.value {
+            for alarm in chosen {
                 let answer = client.set_alarm(alarm, false).await?;
                 header = answer.header;
                 disarmed.extend(answer.value);
             }
             print(&header, &disarmed, global, out)?;
+            if spared.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt) {
+                eprintln!(
+                    "setstone: the alarm CORRUPT stays. Once the stores agree (docs/disasters.md, \"A member that \
+                     differs\"), run `setstone alarm disarm CORRUPT`"
+                );
+            }
         }
     }
     Ok(Exit::Ok)
