@@ -12,7 +12,7 @@ use crate::env::{cgroup, process, real_files, run_blocking};
 use crate::error::{Error, StartError};
 use crate::limits;
 use crate::settings::variables::{self, Runner};
-use crate::settings::{self, Draft, Given, Resolved, Setting, Surroundings};
+use crate::settings::{self, Draft, Given, Resolved, Setting, Surroundings, protection};
 
 /// Settings of a member that is not started yet. [`Node::builder`] creates one.
 ///
@@ -176,7 +176,8 @@ impl Builder {
     /// `tracing` subscriber before, or the member's threads log unfiltered.
     ///
     /// # Errors
-    /// Those of [`Node::start`], and [`Error::Start`] for an invalid setting or variable.
+    /// Those of [`Node::start`], and [`Error::Start`] for an invalid setting or variable, or for one that should
+    /// protect the data and has no effect.
     pub async fn start(self) -> Result<Node, Error> {
         self.launch().await.map_err(StartError::into_public)
     }
@@ -230,7 +231,10 @@ impl Builder {
             return Err(format!("an embedded member has no setting {name:?}"));
         }
         let mut resolved = if let Some(config) = self.config.clone() {
-            settings::apply(Draft::new(config), |setting| self.given(setting))?.finish()?
+            let resolved = settings::apply(Draft::new(config), |setting| self.given(setting))?.finish()?;
+            let nowhere = Surroundings { variables: &|_| None, resolv_conf: "" };
+            protection::check(Runner::Host, &resolved, &[], &nowhere)?;
+            resolved
         } else {
             let variables =
                 variables::as_text(&["SETSTONE_", "KUBERNETES_SERVICE_HOST"], std::env::vars_os())?;
@@ -263,6 +267,7 @@ impl Builder {
         config.listen_admin = config.listen_admin.filter(|_| is_given("listen-admin"));
         config.validate()?;
         warnings.extend(variables::without_effect(Runner::Host, all));
+        protection::check(Runner::Host, &resolved, all, &around)?;
         Ok(resolved)
     }
 
@@ -347,6 +352,29 @@ mod tests {
     }
 
     #[test]
+    fn a_protection_without_effect_is_refused_unless_it_may_be_the_programs() {
+        for (settings, name, value, is_refused) in [
+            (&[][..], "SETSTONE_ROOT_PASSWORD", "secret", true),
+            (&[("root-password-file", "p")], "SETSTONE_ROOT_PASSWORD", "secret", false),
+            (&[], "SETSTONE_BACKUP_KEY", "secret", true),
+            (&[], "SETSTONE_PEER_TRUSTED_CA", "secret", true),
+            (&[], "SETSTONE_BACKUP_CHANGES", "true", true),
+            (&[("backup-to", "b")], "SETSTONE_BACKUP_CHANGES", "true", false),
+            (&[("backup-keep", "3")], "KUBERNETES_SERVICE_HOST", "10.0.0.1", false),
+            (&[], "SETSTONE_SHOP_TLS_CERT", "secret", false),
+            (&[], "SETSTONE_PASSWORD", "secret", false),
+            (&[], "ETCD_CERT_FILE", "secret", false),
+            (&[], "ETCD_ROOT_PASSWORD", "secret", false),
+        ] {
+            let builder =
+                settings.iter().fold(Node::builder(), |builder, (name, text)| builder.set(name, *text));
+            let refusal = builder.resolve_in(&[(name.into(), value.into())], "").err();
+            assert_eq!(refusal.is_some(), is_refused, "{settings:?} {name}: {refusal:?}");
+            assert!(refusal.is_none_or(|text| text.contains("has no effect") && !text.contains("secret")));
+        }
+    }
+
+    #[test]
     fn methods_override_variables_and_variables_the_defaults() {
         let variables = [
             ("SETSTONE_LISTEN_CLIENT", "0.0.0.0:9"),
@@ -373,6 +401,7 @@ mod tests {
             (config.clone().set("max-txn-opps", "9"), "no setting \"max-txn-opps\""),
             (config.clone().set("log", "debug"), "no setting \"log\""),
             (config.clone().set("backup-every", "often"), "backup-every=\"often\": not a duration"),
+            (config.clone().set("backup-changes", "true"), "has no effect without backup-to"),
             (config.memory_budget(512), "at least 16MiB"),
         ];
         for (builder, named) in mistakes.into_boxed_slice() {

@@ -27,7 +27,7 @@ pub struct Surroundings<'a> {
 }
 
 impl Surroundings<'_> {
-    fn has(&self, variable: &str) -> bool {
+    pub(super) fn has(&self, variable: &str) -> bool {
         (self.variables)(variable).is_some_and(|value| !value.is_empty())
     }
 

@@ -167,6 +167,33 @@ fn id_of(members: &[Listed], name: &str) -> u64 {
 }
 
 #[test]
+fn our_protecting_settings_without_effect_end_the_start_and_etcds_do_not() {
+    let root = tempfile::tempdir().unwrap();
+    // If the start goes on, it ends at this port.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", taken.local_addr().unwrap());
+    let peer = format!("http://{}", free_address());
+    let urls = ["--listen-client-urls", &url, "--advertise-client-urls", &url, "--listen-peer-urls", &peer];
+    for (variables, is_refused) in [
+        (&[("SETSTONE_ROOT_PASSWORD", "secret")][..], true),
+        (&[("SETSTONE_ROOT_PASWORD_FILE", "secret")], true),
+        (&[("SETSTONE_BACKUP_CHANGES", "true")], true),
+        (&[("SETSTONE_CERT_FILE", "c"), ("SETSTONE_KEY_FILE", "k")], true),
+        (&[("SETSTONE_PEER_CERT_FILE", "c"), ("SETSTONE_PEER_KEY_FILE", "k")], true),
+        (&[("ETCD_CERT_FILE", "c"), ("ETCD_KEY_FILE", "k")], false),
+        (&[("ETCD_ROOT_PASSWORD", "secret")], false),
+        (&[("SETSTONE_PASSWORD", "secret")], false),
+    ] {
+        let mut command = etcd(&urls);
+        command.envs(variables.iter().copied()).env_remove("KUBERNETES_SERVICE_HOST");
+        let done = run(command.current_dir(&root));
+        let said = String::from_utf8_lossy(&done.stderr);
+        assert_eq!(said.contains("should protect the data"), is_refused, "{variables:?}: {said}");
+        assert!(!is_refused || done.status.code() == Some(10) && !said.contains("secret"), "{done:?}");
+    }
+}
+
+#[test]
 fn wrong_words_are_refused_by_name() {
     let (code, _, said) = output(&["--no-such-flag=1"]);
     assert_eq!((code, said.contains("flag provided but not defined: -no-such-flag")), (2, true), "{said}");

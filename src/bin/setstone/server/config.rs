@@ -45,7 +45,7 @@ pub(super) fn resolve_and_check(
 ) -> Result<Resolved, String> {
     let mut settings = resolve(flags, inputs)?;
     let surroundings = Surroundings { variables: inputs.variables, resolv_conf: inputs.resolv_conf };
-    protection::check(&settings, variables, &surroundings)?;
+    protection::check(Runner::Serve, &settings, variables, &surroundings)?;
     settings.warnings.extend(without_effect(Runner::Serve, variables));
     Ok(settings)
 }

@@ -112,13 +112,11 @@ pub(super) fn text_variables(
     variables::as_text(prefixes, variables).map_err(|text| Failure::new(Exit::Config, text))
 }
 
-/// Prefixes of the variables that configure a member.
-pub(super) const PREFIXES: [&str; 2] = ["SETSTONE_", "ETCD_"];
-/// Prefixes of the variables with which S3 encrypts backups.
-const ENCRYPTION_PREFIXES: [&str; 2] = ["AWS_SSE_", "AWS_SERVER_SIDE_ENCRYPTION"];
+/// Prefixes of the variables that configure a member, and of those with which S3 encrypts its backups.
+pub(super) const PREFIXES: [&str; 4] = ["SETSTONE_", "ETCD_", "AWS_SSE_", "AWS_SERVER_SIDE_ENCRYPTION"];
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
-    let variables = text_variables(&[&PREFIXES[..], &ENCRYPTION_PREFIXES].concat(), std::env::vars_os())?;
+    let variables = text_variables(&PREFIXES, std::env::vars_os())?;
     let resolv_conf = setstone_base::env::real_names::resolv_conf().unwrap_or_default();
     let inputs = Inputs {
         variables: &|name| std::env::var(name).ok(),

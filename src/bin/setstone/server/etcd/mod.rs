@@ -38,6 +38,7 @@ use options::Options;
 use parse::{Invocation, Values};
 use setstone::internal::node::ETCD_VERSION;
 use setstone::internal::settings::variables::{self, Runner};
+use setstone::internal::settings::{Surroundings, protection};
 use setstone_base::env::names::Lookup;
 use setstone_base::env::real_files::RealFiles;
 use setstone_base::env::real_names::Dns;
@@ -99,7 +100,8 @@ pub(crate) fn execute(words: &[String], out: &mut dyn Write) -> Result<Exit, Fai
     let (values, mut warnings) = all_values(values)?;
     let failed = |error: String| Failure::new(Exit::Failed, error);
     let mut options = Options::new(&values).map_err(failed)?;
-    let mut draft = config::draft(&options, &values, &|name| std::env::var(name).ok()).map_err(failed)?;
+    let around = Surroundings { variables: &|name| std::env::var(name).ok(), resolv_conf: "" };
+    let mut draft = config::draft(&options, &values, around.variables).map_err(failed)?;
     let imported =
         import::prepare(&mut options, &mut warnings).map_err(|why| Failure::new(Exit::Disk, why))?;
     if let Some(store) = imported {
@@ -109,6 +111,9 @@ pub(crate) fn execute(words: &[String], out: &mut dyn Write) -> Result<Exit, Fai
     let initial =
         crate::wait(async { founders::initial(&options, &world, &mut warnings).await.map_err(failed) })?;
     let mut settings = config::finish(&options, draft, initial).map_err(failed)?;
+    let runner = Runner::Etcd(&parse::is_variable);
+    protection::check(runner, &settings, &variables, &around)
+        .map_err(|error| Failure::new(Exit::Config, error))?;
     log::start(&options)?;
     for (flag, text, origin) in values.all() {
         if let Effect::Ignored(why) = flag.effect
@@ -117,7 +122,7 @@ pub(crate) fn execute(words: &[String], out: &mut dyn Write) -> Result<Exit, Fai
             warnings.push(format!("{origin} has no effect: {why}"));
         }
     }
-    warnings.extend(variables::without_effect(Runner::Etcd(&parse::is_variable), &variables));
+    warnings.extend(variables::without_effect(runner, &variables));
     settings.warnings.extend(warnings);
     serve::etcd(settings)
 }
