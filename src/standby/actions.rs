@@ -10,7 +10,7 @@ use super::etcd::cut_over::{CutOver, Moved};
 use super::etcd::mover::Mover;
 use super::feed::delivery;
 use super::feed::switchover::Switchover;
-use super::sides::errors::{Failure, Interrupt, PAUSE};
+use super::sides::errors::{Failure, Interrupt, PAUSE, may_be_lost};
 use super::sides::old::{Kind, Old};
 use super::sides::progress::Progress;
 use super::sides::target::Target;
@@ -277,9 +277,16 @@ impl Actions {
             let (failed, theirs) = match old.probe().await {
                 Ok(_) => match Box::pin(self.cut_over(old, false)).await {
                     Ok(done) => return Ok(done),
-                    Err(failed) => (failed, old.probe().await.ok().map(|(_, theirs)| theirs)),
+                    Err(failed) => match old.probe().await {
+                        Ok((_, theirs)) => (failed, Some(theirs)),
+                        Err(error) if may_be_lost(&error) => (failed, None),
+                        Err(_) => return Err(failed),
+                    },
                 },
-                Err(error) => (error.into(), None),
+                Err(error) => {
+                    forced::check_may_be_lost(&error)?;
+                    (error.into(), None)
+                }
             };
             if interrupt.now_or_never().is_some() {
                 return Err(failed);

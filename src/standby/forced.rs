@@ -80,6 +80,18 @@ pub(super) async fn check_source_is_gone(ours: &RoleState, old: Option<&Old>) ->
     )))
 }
 
+/// Refuses to give up a source whose probe has failed with `error`, unless it may be lost.
+pub(super) fn check_may_be_lost(error: &Error) -> Result<(), Error> {
+    if may_be_lost(error) {
+        return Ok(());
+    }
+    let why = if let Error::Invalid(text) = error { text } else { &error.to_string() };
+    Err(Error::Invalid(format!(
+        "the source answers, and may accept writes ({why}); nothing was changed. Correct its address, login or \
+         certificates. To give it up, fence it, or omit --from and SETSTONE_FROM"
+    )))
+}
+
 /// Makes an open drill a failover. Returns the new state.
 pub(super) async fn keep_drill(to: &mut Target, ours: &RoleState) -> Result<RoleState, Error> {
     let now = to.change(ours, RoleChange::DrillToFailover).await?;

@@ -32,7 +32,7 @@ pub(super) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Optio
     };
     let (revision, source) = match old {
         Some(old) => {
-            let (revision, found) = glance(old).await;
+            let (revision, found) = glance(old).await?;
             (revision, format!("The source {found}. Unless a clean promotion succeeds"))
         }
         None => (None, "Without --from".into()),
@@ -75,17 +75,20 @@ pub(super) async fn of_drill(to: &mut Target) -> Result<Done, Error> {
 }
 
 /// Returns the revision of the source, and what a person must know of it. A wrong password must not look like a lost region.
-async fn glance(old: &Old) -> (Option<i64>, String) {
-    match timeout(limits::STANDBY_GLANCE, old.probe()).await {
+async fn glance(old: &Old) -> Result<(Option<i64>, String), Error> {
+    Ok(match timeout(limits::STANDBY_GLANCE, old.probe()).await {
         Ok(Ok((_, theirs))) => {
             let state = if theirs.is_writable() { "still accepts writes, and is" } else { "is" };
             (Some(theirs.revision), format!("{state} at revision {}", theirs.revision))
         }
-        Ok(Err(error)) => (None, format!("may still accept writes, but cannot be read ({error})")),
+        Ok(Err(error)) => {
+            forced::check_may_be_lost(&error)?;
+            (None, format!("may still accept writes, but cannot be read ({error})"))
+        }
         Err(_) => {
             (None, format!("may still accept writes, but gives no answer in {:?}", limits::STANDBY_GLANCE))
         }
-    }
+    })
 }
 
 /// Describes the loss by a reload.

@@ -244,16 +244,19 @@ fn a_standby_is_offered_no_flag_of_a_move() {
 }
 
 #[test]
-fn a_source_that_disagrees_about_tls_does_not_count_as_lost_in_a_drill() {
+fn a_source_that_disagrees_about_tls_does_not_count_as_lost() {
     let (source, standby) =
         (Member::start(&["--memory"]), Member::start(&["--memory", "--initial-role=standby"]));
     let mut secure = harness::Member::spawn(&mut serve(&["--memory", "--auto-tls"]));
     block_on(secure.serves());
     standby.must(&format!("standby reload --yes --from {}", source.endpoint));
+    let secure = secure.client.to_string();
+    let failover =
+        standby.line(&format!("standby promote --force --yes --timeout 2s --from https://{secure}"));
+    assert_fails(&failover, 1, "the source answers, and may accept writes");
     standby.must("standby promote --drill --yes");
     let force =
         |from: &str| standby.line(&format!("standby promote --force --dry-run --timeout 2s --from {from}"));
-    let secure = secure.client.to_string();
     for from in [&format!("https://{secure}"), &secure, &format!("https://{}", source.endpoint)] {
         assert_fails(&force(from), 1, "may accept writes");
     }

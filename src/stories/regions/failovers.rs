@@ -101,6 +101,20 @@ async fn test_data_does_not_replace_a_source_that_answers() {
 }
 
 #[apply(story!)]
+async fn a_source_that_refuses_the_login_is_not_given_up() {
+    let (east, west) = loaded().await;
+    east.remote().user_add("root", None).await.unwrap();
+    east.remote().user_grant_role("root", "root").await.unwrap();
+    east.remote().auth_enable().await.unwrap();
+    for command in [Command::PROMOTE, Command::FORCE] {
+        fails(west.run(&east, command), "the source answers, and may accept writes").await;
+    }
+    assert!(!is_primary(&west).await);
+    west.alone(Command::FORCE).await.unwrap();
+    assert!(is_primary(&west).await);
+}
+
+#[apply(story!)]
 async fn the_copier_closes_an_old_primary_at_once_and_keeps_its_data() {
     let (east, west) = loaded().await;
     let story = async {
