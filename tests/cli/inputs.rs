@@ -111,3 +111,26 @@ fn files_in_utf_16_mean_the_same_as_in_utf_8() {
     assert_eq!(stdout(&member.run(&["get", "k", "--value-only", "--user", "root:päss "])), "ä😀");
     assert_refused(&output(&["etcd", "--config-file", &saved("etcd", "max-txn-ops: many")]), "max-txn-ops");
 }
+
+#[test]
+fn standard_input_is_read_as_a_file_is() {
+    let password = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&password, "päss").unwrap();
+    let file = password.path().to_str().unwrap();
+    let member = Member::start(&["--memory", "--bcrypt-cost=4", "--root-password-file", file]);
+    let encodings: [fn(&str) -> Vec<u8>; 2] = [|text| text.into(), utf16];
+    for (number, encode) in encodings.into_iter().enumerate() {
+        let with_input = |line: &str, text: &str| {
+            let arguments: Vec<_> = line.split(' ').chain(["--endpoints", &member.endpoint]).collect();
+            let done = run_with_input(&mut setstone(&arguments), encode(&format!("\u{feff}{text}")));
+            assert_eq!((code(&done), stderr(&done)), (0, ""), "{line} in encoding {number}");
+            stdout(&done).to_owned()
+        };
+        // The first line logs in, and the second is the new password.
+        with_input(&format!("user add u{number} --user root"), "päss\r\npäss\r\n");
+        member.must(&format!("user get u{number} --user u{number}:päss"));
+        with_input("put --hex 6b - --user root:päss", "c3a4\r\n");
+        assert!(with_input("txn -i --user root:päss", "\r\nget k\r\n\r\n\r\n").contains('ä'));
+        with_input("watch -i --user root:päss", "progress\r\n");
+    }
+}

@@ -1,4 +1,4 @@
-//! Decodes the text files that people write: settings, passwords, backup keys, transactions and imports.
+//! Decodes the texts that people write, in files or on standard input: settings, passwords, backup keys, transactions and imports.
 //!
 //! A text is UTF-8, or UTF-16 if it starts with a byte order mark. No byte is replaced or skipped, and no encoding is
 //! guessed. PEM files and values are bytes, and do not pass through here.
@@ -17,6 +17,56 @@ const PART_BYTES: usize = 8 << 10;
 /// before it, and is the last item.
 pub struct Reader<R> {
     input: R,
+    decoding: Decoding,
+}
+
+impl<R: BufRead> Reader<R> {
+    pub fn new(input: R) -> Self {
+        Self { input, decoding: Decoding::default() }
+    }
+}
+
+impl<R: BufRead> Iterator for Reader<R> {
+    type Item = io::Result<String>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.decoding.next(&mut self.input, |bytes| bytes)
+    }
+}
+
+/// Reads a text line by line. It takes no byte beyond a line from the input, so other data may follow.
+#[derive(Default)]
+pub struct Lines(Decoding);
+
+impl Lines {
+    /// Returns the next line with its line break; an empty text at the end of the input. Fails if it has more than `limit`
+    /// bytes, so that no part of a line counts as a whole one.
+    pub fn read(&mut self, input: &mut dyn BufRead, limit: usize) -> io::Result<String> {
+        let mut line = String::new();
+        while !line.ends_with('\n') {
+            let Some(part) = self.0.next(input, up_to_line_break) else {
+                // A terminal has more input after its end.
+                *self = Self::default();
+                break;
+            };
+            line.push_str(&part?);
+            if line.len() > limit {
+                let text = format!("the line has more than the limit of {limit} bytes");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, text));
+            }
+        }
+        Ok(line.trim_start_matches(MARK).to_owned())
+    }
+}
+
+/// Returns the bytes up to the first one with which a line break ends in some encoding.
+fn up_to_line_break(bytes: &[u8]) -> &[u8] {
+    let bytes = bytes.get(..PART_BYTES).unwrap_or(bytes);
+    bytes.split_inclusive(|byte| matches!(byte, b'\n' | 0)).next().unwrap_or_default()
+}
+
+/// What is known of a text between two of its parts.
+struct Decoding {
     decoder: Decoder,
     /// Bytes of text so far.
     length: usize,
@@ -29,20 +79,36 @@ enum State {
     Ended,
 }
 
-impl<R: BufRead> Reader<R> {
-    pub fn new(input: R) -> Self {
-        Self { input, decoder: UTF_8.new_decoder(), length: 0, state: State::Reading }
+impl Default for Decoding {
+    fn default() -> Self {
+        Self { decoder: UTF_8.new_decoder(), length: 0, state: State::Reading }
+    }
+}
+
+impl Decoding {
+    /// Returns the next part. `choose` returns those of the buffered bytes that it may consume.
+    fn next(&mut self, input: &mut dyn BufRead, choose: fn(&[u8]) -> &[u8]) -> Option<io::Result<String>> {
+        let part = match self.state {
+            State::Reading => self.read_part(input, choose),
+            State::Malformed if self.decoder.encoding() == UTF_8 => Err(invalid("the text is not UTF-8")),
+            State::Malformed => Err(invalid("the text is not valid UTF-16")),
+            State::Ended => return None,
+        };
+        if part.is_err() {
+            self.state = State::Ended;
+        }
+        Some(part)
     }
 
-    fn read_part(&mut self) -> io::Result<String> {
-        let bytes = match self.input.fill_buf() {
+    fn read_part(&mut self, input: &mut dyn BufRead, choose: fn(&[u8]) -> &[u8]) -> io::Result<String> {
+        let bytes = match input.fill_buf() {
             Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(String::new()),
-            read => read?,
+            read => choose(read?),
         };
         let is_last = bytes.is_empty();
         let mut part = String::with_capacity(PART_BYTES);
         let (result, used) = self.decoder.decode_to_string_without_replacement(bytes, &mut part, is_last);
-        self.input.consume(used);
+        input.consume(used);
         self.state = match result {
             DecoderResult::Malformed(..) => State::Malformed,
             DecoderResult::InputEmpty if is_last => State::Ended,
@@ -60,23 +126,6 @@ impl<R: BufRead> Reader<R> {
         }
         self.length = self.length.saturating_add(part.len());
         Ok(part)
-    }
-}
-
-impl<R: BufRead> Iterator for Reader<R> {
-    type Item = io::Result<String>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        let part = match self.state {
-            State::Reading => self.read_part(),
-            State::Malformed if self.decoder.encoding() == UTF_8 => Err(invalid("the text is not UTF-8")),
-            State::Malformed => Err(invalid("the text is not valid UTF-16")),
-            State::Ended => return None,
-        };
-        if part.is_err() {
-            self.state = State::Ended;
-        }
-        Some(part)
     }
 }
 
@@ -121,6 +170,29 @@ mod tests {
         let marked = format!("{MARK}{text}");
         let [little, big] = utf16(&marked);
         [text.into(), marked.into(), little, big]
+    }
+
+    #[test]
+    fn lines_are_read_in_every_encoding_and_leave_what_follows() {
+        // The units of `Ċ` and `ਅ` have the byte of a line break.
+        for file in encodings(&format!("päss Ċਅ\r\n\n{MARK}joined\n")) {
+            for capacity in [1, 100] {
+                let all = [&file[..], b"\xff\0rest"].concat();
+                let (mut lines, mut input) = (Lines::default(), BufReader::with_capacity(capacity, &all[..]));
+                let read = [(); 3].map(|()| lines.read(&mut input, 20).unwrap());
+                assert_eq!(read, ["päss Ċਅ\r\n", "\n", "joined\n"]);
+                let mut rest = Vec::new();
+                input.read_to_end(&mut rest).unwrap();
+                assert_eq!(rest, b"\xff\0rest");
+            }
+        }
+    }
+
+    #[test]
+    fn a_line_is_whole_or_an_error() {
+        let read = |mut input: &[u8]| Lines::default().read(&mut input, 4).ok();
+        assert_eq!([&b""[..], b"last", b"abc\n"].map(read), ["", "last", "abc\n"].map(|it| Some(it.into())));
+        assert_eq!([&b"long\n"[..], b"a\xe4\n", b"a\xc3", b"a\0\n\0"].map(read), [None, None, None, None]);
     }
 
     fn in_portions(bytes: &[u8], size: usize) -> Result<String, String> {

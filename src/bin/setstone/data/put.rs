@@ -107,9 +107,9 @@ impl Arguments {
         if !self.hex {
             return Ok(value.into());
         }
-        std::str::from_utf8(value.trim_ascii())
+        setstone_base::text::decode(&value)
             .ok()
-            .and_then(from_hex)
+            .and_then(|digits| from_hex(digits.trim_ascii()))
             .map(Bytes::from)
             .ok_or_else(|| Failure::usage("standard input must consist of pairs of hexadecimal digits"))
     }

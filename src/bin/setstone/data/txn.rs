@@ -1,7 +1,7 @@
 //! `setstone txn`: runs a transaction, which compares keys and then runs one of two lists of operations.
 
 use std::fmt::Display;
-use std::io::{BufRead, Read, Write};
+use std::io::{Read, Write};
 use std::path::PathBuf;
 
 use clap::Args;
@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let script = match &arguments.file {
-        None if arguments.interactive => ask(&mut std::io::stdin().lock(), out)?,
+        None if arguments.interactive => ask(out)?,
         None => read(&mut std::io::stdin().lock(), "standard input")?,
         Some(path) => {
             let fail = |error| Failure::usage(format!("{}: {error}", path.display()));
@@ -75,21 +75,20 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
 }
 
 /// Asks for the three parts of a transaction.
-fn ask(input: &mut dyn BufRead, out: &mut dyn Write) -> Result<String, Failure> {
+fn ask(out: &mut dyn Write) -> Result<String, Failure> {
     let mut script = String::new();
     for part in ["compares:", "success requests (get, put, del):", "failure requests (get, put, del):"] {
         writeln!(out, "{part}")?;
         out.flush()?;
         loop {
-            let line =
-                crate::printing::text::read_line(&mut *input, (REQUEST_BYTES_MAX - script.len()) as u64)?;
+            let line = crate::printing::text::read_line(REQUEST_BYTES_MAX - script.len())?;
             script.push_str(&line);
             if line.trim().is_empty() {
                 break;
             }
         }
     }
-    decode(script.as_bytes(), "standard input")
+    Ok(script)
 }
 
 fn read(input: &mut dyn Read, name: impl Display) -> Result<String, Failure> {
@@ -100,11 +99,7 @@ fn read(input: &mut dyn Read, name: impl Display) -> Result<String, Failure> {
             "the transaction is too large; a request has at most {REQUEST_BYTES_MAX} bytes"
         )));
     }
-    decode(&script, name)
-}
-
-fn decode(script: &[u8], name: impl Display) -> Result<String, Failure> {
-    setstone_base::text::decode(script).map_err(|error| Failure::usage(format!("{name}: {error}")))
+    setstone_base::text::decode(&script).map_err(|error| Failure::usage(format!("{name}: {error}")))
 }
 
 pub(crate) fn print(

@@ -16,7 +16,7 @@ use crate::inputs::words::{Dialect, as_text};
 const LINES: usize = 16;
 
 /// Maximum length of a line, in bytes.
-const LINE: u64 = 1 << 20;
+const LINE: usize = 1 << 20;
 
 /// Maximum number of concurrent watches. Each has its own stream, and a member may be configured to allow few
 /// streams per connection.
@@ -105,9 +105,8 @@ fn parse(line: &str, dialect: Dialect) -> Result<Option<Action>, String> {
 fn read_lines() -> mpsc::Receiver<io::Result<String>> {
     let (lines, receiver) = mpsc::channel(LINES);
     std::thread::spawn(move || {
-        let mut input = io::stdin().lock();
         loop {
-            let line = crate::printing::text::read_line(&mut input, LINE);
+            let line = crate::printing::text::read_line(LINE);
             let last = line.is_err();
             if line.as_ref().is_ok_and(String::is_empty) || lines.blocking_send(line).is_err() || last {
                 return;

@@ -11,7 +11,7 @@ use setstone_base::env::real_files::shown_password_path;
 use crate::exit::Failure;
 
 /// Maximum length of a password line, in bytes. bcrypt uses only the first 72.
-const LINE_BYTES: u64 = 4_096;
+const LINE_BYTES: usize = 4_096;
 
 /// Returns the credentials from `--user NAME[:PASSWORD]` and `--password`. Asks for the password if neither
 /// contains it.
@@ -71,7 +71,7 @@ pub(super) fn prompt_password(prompt: &str) -> Result<String, Failure> {
     } else {
         None
     };
-    let line = crate::printing::text::read_line(input.lock(), LINE_BYTES)?;
+    let line = crate::printing::text::read_line(LINE_BYTES)?;
     if hidden_input.is_some() {
         eprintln!();
     }
@@ -79,7 +79,7 @@ pub(super) fn prompt_password(prompt: &str) -> Result<String, Failure> {
     if line.is_empty() {
         return Err(Failure::usage("standard input ended before the password; type it, or use --password"));
     }
-    Ok(line.trim_end_matches(['\n', '\r']).to_owned())
+    Ok(setstone_base::text::password(&line).to_owned())
 }
 
 /// Hides input on the terminal until it is dropped.

@@ -20,14 +20,14 @@ use crate::exit::Failure;
 pub(super) const GAP: u16 = 3;
 pub(super) const NARROW_GAP: u16 = 2;
 /// Maximum length of the answer to a question, in bytes: that of a line of a terminal.
-const ANSWER_BYTES: u64 = 4_096;
+pub(crate) const ANSWER_BYTES: usize = 4_096;
 
 /// Says what is about to happen, and asks whether to continue. Only a clear yes counts.
 pub(crate) fn confirm(warning: &str) -> io::Result<bool> {
     let mut err = io::stderr();
     write!(err, "{warning} Continue? [y/N] ")?;
     err.flush()?;
-    let answer = super::text::read_line(io::stdin().lock(), ANSWER_BYTES)?;
+    let answer = super::text::read_line(ANSWER_BYTES)?;
     Ok(matches!(answer.trim(), "y" | "Y" | "yes"))
 }
 

@@ -3,10 +3,12 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::io;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use bytes::Bytes;
 use serde::ser::SerializeMap;
 use serde_json::{Map, Value};
+use setstone_base::text::Lines;
 
 use crate::exit::Failure;
 pub(crate) use setstone_base::json::{is_printable_ascii, is_unprintable, write_json};
@@ -130,15 +132,12 @@ pub(super) fn printable(bytes: &[u8], keeps_lines: bool) -> Cow<'_, str> {
     text.into()
 }
 
-/// Reads a line with its line break; an empty text at the end of the input. Fails if it has more than `limit` bytes, so
-/// that no part of a line counts as a whole one.
-pub(crate) fn read_line(input: impl io::BufRead, limit: u64) -> io::Result<String> {
-    let mut line = Vec::new();
-    if io::BufRead::read_until(&mut input.take(limit + 1), b'\n', &mut line)? as u64 > limit {
-        let text = format!("the input has more than the limit of {limit} bytes for this line");
-        return Err(io::Error::new(io::ErrorKind::InvalidData, text));
-    }
-    String::from_utf8(line).map_err(|_| io::Error::new(io::ErrorKind::InvalidData, "the input is not UTF-8"))
+/// Reads a line of standard input with its line break; an empty text at the end. Fails if it has more than `limit` bytes.
+pub(crate) fn read_line(limit: usize) -> io::Result<String> {
+    /// The first line decides the encoding of the later ones.
+    static LINES: LazyLock<Mutex<Lines>> = LazyLock::new(Mutex::default);
+    let line = LINES.lock().unwrap_or_else(PoisonError::into_inner).read(&mut io::stdin().lock(), limit);
+    line.map_err(|error| io::Error::new(error.kind(), format!("standard input: {error}")))
 }
 
 #[cfg(test)]

@@ -1,12 +1,14 @@
 //! Chooses the playground that a command is for, if several run.
 
 use std::fmt::Write as _;
-use std::io::{self, BufRead, IsTerminal};
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use setstone_playground::Status;
 
 use super::Failure;
+use crate::printing::output::ANSWER_BYTES;
+use crate::printing::text::read_line;
 
 /// Returns the run directory of the playground. Asks the user if there are several.
 pub(super) fn choose(running: &[Status]) -> Result<PathBuf, Failure> {
@@ -19,9 +21,7 @@ pub(super) fn choose(running: &[Status]) -> Result<PathBuf, Failure> {
         return Err(text.into());
     }
     eprint!("{} playgrounds run:{}\nWhich one? ", running.len(), list(running, ""));
-    let mut line = String::new();
-    io::stdin().lock().read_line(&mut line)?;
-    answer(running, &line)
+    answer(running, &read_line(ANSWER_BYTES)?)
 }
 
 fn list(running: &[Status], flag: &str) -> String {
