@@ -94,6 +94,7 @@ function logOut() {
   askForLogin(model.session);
 }
 
+addEventListener("click", dropSecondClick, { capture: true });
 addEventListener("beforeunload", (event) => hasEdit(model.session) && event.preventDefault());
 document.addEventListener("visibilitychange", () => model.session.link.transport === "fetch" && reconnect());
 showPlace();

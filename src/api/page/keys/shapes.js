@@ -89,16 +89,22 @@ function act(event) {
 }
 
 /**
- * Returns a button. It ignores the second click of a double click, which may have been meant for the button that
- * stood here before.
+ * Drops the second click of a double click, which may have been meant for the element that stood here before.
+ * @param {MouseEvent} event
+ */
+function dropSecondClick(event) {
+  if (event.detail < 2) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+/**
  * @param {string} label
  * @param {() => unknown} action
  * @param {Properties} properties
  */
 function button(label, action, properties = {}) {
-  /** @param {MouseEvent} event */
-  const onclick = (event) => event.detail > 1 || action();
-  return h("button", { key: label, type: "button", onclick, ...properties }, label);
+  return h("button", { key: label, type: "button", onclick: () => action(), ...properties }, label);
 }
 
 /**

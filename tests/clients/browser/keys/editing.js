@@ -63,6 +63,26 @@ module.exports = {
     assert.deepStrictEqual(await member.get('k'), pair('mine', 3));
   },
 
+  async the_second_click_of_a_double_click_does_nothing({ member, open }) {
+    const older = await member.put('k', 'older');
+    await member.put('k', 'newer');
+    await member.put('other', 'v');
+    const tab = await open('k');
+    await tab.press('Show older revisions');
+    await tab.press(`Revision ${older}: 5 bytes`);
+    await tab.press('Edit');
+    await tab.page.getByRole('searchbox').fill('oth');
+    await tab.page.evaluate('globalThis.submits = 0; addEventListener("submit", () => { globalThis.submits += 1; })');
+    for (const element of [tab.button('Save'), tab.button('Find'), tab.button('Cancel'), tab.radio('Hex'), tab.item('other')]) {
+      await tab.secondClick(element);
+      assert.strictEqual(await tab.page.evaluate('globalThis.submits'), 0, String(element));
+    }
+    assert.strictEqual(await tab.field.inputValue(), 'older');
+    await tab.field.fill('mine');
+    await tab.press('Save');
+    await until(() => member.get('k'), pair('mine', 3));
+  },
+
   async overwrite_replaces_only_the_value_that_is_shown(world) {
     const { member } = world;
     const tab = await editing(world);

@@ -146,6 +146,13 @@ class Tab {
     await this.field.fill(text);
   }
 
+  /** Sends only the second click of a double click, as if the first had hit another element in this place. */
+  async secondClick(element) {
+    await element.hover();
+    await this.page.mouse.down({ clickCount: 2 });
+    await this.page.mouse.up({ clickCount: 2 });
+  }
+
   async find(text) {
     await this.page.getByRole('searchbox').fill(text);
     await this.page.keyboard.press('Enter');
