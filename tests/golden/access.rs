@@ -25,6 +25,7 @@ async fn a_page_that_cors_does_not_name_neither_writes_nor_opens_a_websocket() {
         }
         let upgrade = Request::get("/v3/watch")
             .header("origin", origin)
+            .header("user-agent", "Mozilla/5.0 (X11; Linux x86_64)")
             .header("connection", "Upgrade")
             .header("upgrade", "websocket")
             .header("sec-websocket-version", "13")

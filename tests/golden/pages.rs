@@ -65,6 +65,35 @@ async fn only_the_own_page_may_call_by_default_and_only_by_an_address() {
     node.shutdown().await;
 }
 
+#[tokio::test]
+async fn a_program_may_open_a_websocket_with_any_origin_and_name() {
+    let node = started(Config::in_memory("websockets")).await;
+    let browser = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64; rv:140.0) Gecko/20100101 Firefox/140.0");
+    for (origin, host, of_page) in
+        [("http://setstone:2379", "setstone:2379", 421), ("http://app.example", "localhost:2379", 403)]
+    {
+        for (header, status) in [
+            (("accept", "*/*"), 101),
+            (("user-agent", "Python/3.14 websockets/15.0"), 101),
+            (browser, of_page),
+            (("sec-fetch-site", "cross-site"), of_page),
+        ] {
+            let upgrade = Request::get("/v3/watch")
+                .header("origin", origin)
+                .header("host", host)
+                .header(header.0, header.1)
+                .header("connection", "Upgrade")
+                .header("upgrade", "websocket")
+                .header("sec-websocket-version", "13")
+                .header("sec-websocket-key", "dGhlIHNhbXBsZSBub25jZQ==");
+            let upgrade = upgrade.body(web::whole("")).unwrap();
+            let answer = web::send(node.addresses().client, Version::Http1, upgrade).await;
+            assert_eq!(answer.status, status, "{origin} {header:?}");
+        }
+    }
+    node.shutdown().await;
+}
+
 /// Two of three members run. Each tells what both report, and why the third does not.
 #[tokio::test]
 async fn a_member_reports_about_all_pods() {

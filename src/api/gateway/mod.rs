@@ -145,7 +145,7 @@ pub(super) async fn answer(
                 let text = "etcdserver: the origin of this web page is not permitted; add it to --cors";
                 status::response(&Failure::new(Code::PermissionDenied, text), Form::Bare)
             }
-            (route, _) if websocket::is_upgrade(&request) => {
+            (route, _) if super::web::callers::is_upgrade(&request) => {
                 websocket::answer(gateway, api, answers, afterwards, route, request)
             }
             (Some(route), true) => dispatch(gateway, api, answers, route, request).await,

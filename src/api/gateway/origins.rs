@@ -11,6 +11,8 @@ use http::header::{
 use http::uri::Authority;
 use http::{HeaderMap, HeaderValue, Request};
 
+use crate::api::web::callers::page_origin;
+
 /// Stands for every origin.
 const ANY: &str = "*";
 
@@ -36,9 +38,8 @@ impl Origins {
     /// Returns whether a request may call the gateway: it comes from no web page, from the member's own, or from
     /// a permitted one.
     pub(super) fn may_call<B>(&self, request: &Request<B>) -> bool {
-        let headers = request.headers();
-        let Some(origin) = headers.get(ORIGIN) else { return true };
-        self.allowed(headers).is_some() || is_own(origin, request)
+        let Some(origin) = page_origin(request) else { return true };
+        self.allowed(request.headers()).is_some() || is_own(origin, request)
     }
 }
 

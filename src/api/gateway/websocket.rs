@@ -21,7 +21,7 @@ use http::header::{
     AUTHORIZATION, CONNECTION, COOKIE, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_PROTOCOL,
     SEC_WEBSOCKET_VERSION, UPGRADE,
 };
-use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Version};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Frame;
 use http_body_util::{BodyDataStream, StreamBody};
 use hyper::upgrade::OnUpgrade;
@@ -39,6 +39,7 @@ use tonic::Code;
 use super::routes::Route;
 use super::status::{self, Form};
 use super::{Context, Gateway, dispatch, plain_http};
+use crate::api::web::callers::lists;
 use crate::limits;
 use crate::transport::request::BodyError;
 use crate::transport::unread::Answers;
@@ -54,19 +55,6 @@ const BEARER: &str = "Bearer";
 const TOKEN_COOKIE: &str = "token";
 /// Separates two messages in the body.
 const NEWLINE: &[u8] = b"\n";
-
-/// Returns whether a request asks for an upgrade to a websocket.
-pub(super) fn is_upgrade<B>(request: &Request<B>) -> bool {
-    request.version() == Version::HTTP_11
-        && lists(request.headers(), &CONNECTION, "upgrade")
-        && lists(request.headers(), &UPGRADE, "websocket")
-}
-
-/// Returns whether a header is a list that contains `word`.
-fn lists(headers: &HeaderMap, name: &HeaderName, word: &str) -> bool {
-    let values = headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
-    values.flat_map(|value| value.split(',')).any(|listed| listed.trim().eq_ignore_ascii_case(word))
-}
 
 /// Accepts the upgrade and makes the call on the websocket. `route` is `None` if the path names no method.
 pub(super) fn answer<B>(
@@ -272,7 +260,10 @@ fn config() -> WebSocketConfig {
 mod tests {
     #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+    use http::{HeaderName, Version};
+
     use super::*;
+    use crate::api::web::callers::is_upgrade;
 
     fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
         let pairs = pairs.iter();

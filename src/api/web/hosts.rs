@@ -4,10 +4,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use http::header::{HOST, ORIGIN};
+use http::header::HOST;
 use http::uri::Authority;
 use http::{Request, Response, StatusCode};
 
+use super::callers::page_origin;
 use crate::transport::AnswerBody;
 
 /// The hosts that a request may name.
@@ -41,7 +42,7 @@ impl Hosts {
             Self::Any => true,
             Self::Unlisted => {
                 let is_fixed = host.parse::<IpAddr>().is_ok() || host.eq_ignore_ascii_case("localhost");
-                is_fixed || requires_login || !request.headers().contains_key(ORIGIN)
+                is_fixed || requires_login || page_origin(request).is_none()
             }
             Self::Listed(hosts) => {
                 hosts.iter().any(|listed| listed.trim_matches(['[', ']']).eq_ignore_ascii_case(host))
@@ -55,6 +56,8 @@ impl Hosts {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+
+    use http::header::ORIGIN;
 
     use super::*;
 
