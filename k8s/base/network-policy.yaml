@@ -1,5 +1,5 @@
-# Only the pods themselves can reach the peer port. If you remove this policy or open that port, set
-# SETSTONE_PEER_NETWORK_PROTECTED to false.
+# Admits only the pods themselves to the peer port. If your network plugin enforces no policies, or you remove this
+# policy or open that port, set SETSTONE_PEER_NETWORK_PROTECTED to false.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

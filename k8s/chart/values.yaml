@@ -154,14 +154,13 @@ auth:
     certFilename: tls.crt
     certKeyFilename: tls.key
     caFilename: ca.crt
-  # TLS between the pods, which always show certificates to each other. To change it, scale to 0 first, which
-  # keeps the data only with persistence and `whenScaled: Retain`.
+  # TLS between the pods, which always show certificates to each other. It cannot change in a rollout; see
+  # docs/reference/kubernetes.md#add-peer-tls.
   peer:
     secureTransport: null
-    # Whether the network lets only the members reach the peer port. Without this or secureTransport, pods with auth.rbac
-    # found no cluster. null means true while the chart's NetworkPolicy closes that port. Set true if a mesh or a policy
-    # of your own does, and false if your network enforces no policies.
-    networkProtected: null
+    # States that only the members reach the peer port: your network plugin enforces the NetworkPolicy, which many do
+    # not, or a mesh closes that port. A root password needs this or secureTransport.
+    networkProtected: false
     existingSecret: ""
     certFilename: tls.crt
     certKeyFilename: tls.key

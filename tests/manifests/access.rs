@@ -4,11 +4,10 @@ use serde_json::{Value, json};
 
 use super::chart::{Objects, render};
 use super::chart_upgrades::{install, notes, upgrade};
-use super::chart_values::{Parent, yaml};
 use super::names::kustomize;
-use super::{BASES, kind, object, variables};
+use super::{BASES, kind, object, root, variables};
 
-const USERS: &str = "auth: {rbac: {rootPassword: p}}";
+const USERS: &str = "auth: {rbac: {rootPassword: p}, peer: {networkProtected: true}}";
 const CERTIFICATES: &str = "auth: {client: {secureTransport: true, enableAuthentication: true}}";
 const PROTECTED: &str = "SETSTONE_PEER_NETWORK_PROTECTED";
 
@@ -58,7 +57,10 @@ fn only_a_store_with_a_login_is_exposed_by_default() {
         ("extraEnvVarsSecret: s", false),
         (USERS, true),
         (CERTIFICATES, true),
-        ("extraEnvVars: [{name: SETSTONE_ROOT_PASSWORD_FILE, value: /own}]", true),
+        (
+            "extraEnvVars: [{name: SETSTONE_ROOT_PASSWORD_FILE, value: /own}]\nauth: {peer: {networkProtected: true}}",
+            true,
+        ),
         ("extraEnvVars: [{name: SETSTONE_TRUSTED_CA_FILE, value: /ca}]", true),
         ("exposeWithoutLogin: true", true),
     ] {
@@ -109,25 +111,15 @@ fn a_store_is_exposed_only_after_the_rollout_of_its_login() {
 
 #[test]
 #[ignore = "slow: needs helm"]
-fn pods_are_told_that_the_peer_port_is_closed_only_if_it_is() {
-    let rule = |rule: &str| format!("networkPolicy: {{extraIngress: [{{ports: [{{port: 1}}]}}, {rule}]}}");
+fn pods_are_told_that_the_peer_port_is_closed_only_if_the_values_say_so() {
     for (values, is_protected) in [
-        (String::new(), true),
-        ("networkPolicy: {allowExternal: false}".into(), true),
-        ("networkPolicy: {enabled: false}".into(), false),
-        ("{networkPolicy: {enabled: false}, auth: {peer: {networkProtected: true}}}".into(), true),
-        ("auth: {peer: {networkProtected: false}}".into(), false),
-        (rule("{ports: [{port: client}, {port: 2379}, {port: 2381, endPort: 3000}]}"), true),
-        (rule("{ports: [{port: 2000, endPort: 2379}, {protocol: UDP}]}"), true),
-        (rule("{}"), false),
-        (rule("{from: [{namespaceSelector: {}}], ports: []}"), false),
-        (rule("{ports: [{protocol: TCP}]}"), false),
-        (rule("{ports: [{port: peer}]}"), false),
-        (rule("{ports: [{port: '{{ print \"peer\" }}'}]}"), false),
-        (rule("{ports: [{port: 2380}]}"), false),
-        (rule("{ports: [{port: 2379, endPort: 2381}]}"), false),
+        ("", false),
+        ("auth: {peer: {networkProtected: null}}", false),
+        ("auth: {rbac: {rootPassword: p}, peer: {secureTransport: true}}", false),
+        (USERS, true),
+        ("{networkPolicy: {enabled: false}, auth: {peer: {networkProtected: true}}}", true),
     ] {
-        let objects = render("a", &values).unwrap();
+        let objects = render("a", values).unwrap();
         let settings = &objects[&("ConfigMap".into(), "a-setstone".into())]["data"];
         assert_eq!(settings[PROTECTED].as_str(), is_protected.then_some("true"), "{values}");
     }
@@ -135,30 +127,52 @@ fn pods_are_told_that_the_peer_port_is_closed_only_if_it_is() {
 
 #[test]
 #[ignore = "slow: needs helm"]
-fn users_behind_an_open_peer_port_get_advice_and_no_certificates() {
-    const ADVICE: &str = "set auth.peer.networkProtected=true";
-    let values = |peer: &str| {
-        format!("networkPolicy: {{enabled: false}}\nauth: {{rbac: {{rootPassword: p}}, peer: {{{peer}}}}}")
-    };
-    let namespace: Objects =
-        [(("ConfigMap".into(), "kube-root-ca.crt".into()), json!({ "data": {} }))].into();
-    let first_installation = |peer: &str| Parent::new(&namespace).render(&yaml(&values(peer)));
-    let error = first_installation("").unwrap_err();
-    assert!(error.contains(ADVICE), "{error}");
-    for (peer, is_advised) in [
-        ("secureTransport: true", false),
-        ("networkProtected: true", false),
-        ("networkProtected: false", true),
+fn the_notes_warn_of_a_rule_that_opens_the_peer_port() {
+    for (rule, opens) in [
+        ("{ports: [{port: client}, {port: 2379}, {port: 2381, endPort: 3000}]}", false),
+        ("{ports: [{port: 2000, endPort: 2379}, {protocol: UDP}]}", false),
+        ("{}", true),
+        ("{from: [{namespaceSelector: {}}], ports: []}", true),
+        ("{ports: [{protocol: TCP}]}", true),
+        ("{ports: [{port: peer}]}", true),
+        ("{ports: [{port: '{{ print \"peer\" }}'}]}", true),
+        ("{ports: [{port: 2380}]}", true),
+        ("{ports: [{port: 2379, endPort: 2381}]}", true),
     ] {
-        assert_eq!(first_installation(peer).unwrap().contains(ADVICE), is_advised, "{peer}");
+        let values = format!("{USERS}\nnetworkPolicy: {{extraIngress: [{{ports: [{{port: 1}}]}}, {rule}]}}");
+        assert_eq!(notes(&install(&values)).contains("includes the peer port"), opens, "{rule}");
     }
-    // The cluster exists, or it may.
-    assert!(notes(&upgrade(&install(USERS), &values("")).unwrap()).contains(ADVICE));
-    let rendered = render("a", &values("")).unwrap();
-    let all: String = rendered.values().map(Value::to_string).collect();
-    for part in ["SETSTONE_PEER_", "Certificate", "Issuer", "peer-tls"] {
-        assert!(!all.contains(part), "{part} in {all}");
+}
+
+#[test]
+#[ignore = "slow: needs helm"]
+fn a_root_password_needs_peer_tls_or_a_stated_protection() {
+    const PASSWORD: &str = "auth: {rbac: {rootPassword: p}}";
+    let with =
+        |name: &str, value: &str| format!("{PASSWORD}\nextraEnvVars: [{{name: {name}, value: '{value}'}}]");
+    let running = install("");
+    for (values, is_refused) in [
+        (PASSWORD.to_owned(), true),
+        ("auth: {rbac: {existingSecret: s}, peer: {networkProtected: false}}".into(), true),
+        ("extraEnvVars: [{name: SETSTONE_ROOT_PASSWORD_FILE, value: /own}]".into(), true),
+        (format!("{PASSWORD}\nextraEnvVarsSecret: s"), true),
+        (with(PROTECTED, "false"), true),
+        (with(PROTECTED, "true"), false),
+        (with("SETSTONE_PEER_TRUSTED_CA_FILE", "/ca"), false),
+        (USERS.into(), false),
+        ("auth: {rbac: {rootPassword: p}, peer: {secureTransport: true}}".into(), false),
+        ("auth: {rbac: {rootPassword: p, create: false}}".into(), false),
+    ] {
+        for (result, may_be_new) in [(render("a", &values), true), (upgrade(&running, &values), false)] {
+            assert_eq!(result.is_err(), is_refused, "{values}: {:?}", result.err());
+            let Err(error) = result else { continue };
+            assert!(error.contains("set auth.peer.networkProtected=true"), "{error}");
+            assert!(error.contains("docs/reference/kubernetes.md#add-peer-tls"), "{error}");
+            assert_eq!(error.contains("auth.peer.secureTransport"), may_be_new, "{error}");
+        }
     }
+    let manual = std::fs::read_to_string(root().join("docs/reference/kubernetes.md")).unwrap();
+    assert!(manual.contains("\n### Add peer TLS\n"));
 }
 
 #[test]

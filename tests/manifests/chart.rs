@@ -71,8 +71,8 @@ fn without_release(value: &mut Value) {
 #[ignore = "slow: needs helm"]
 fn the_chart_holds_what_the_base_holds() {
     // Only the chart can lower its memory request to a user's limit, so the base keeps the released one.
-    let rendered = render("setstone", "initialReplicaCount: 3\nresources: {requests: {memory: 64Mi}}");
-    let mut rendered = rendered.unwrap();
+    let values = "{initialReplicaCount: 3, resources: {requests: {memory: 64Mi}}, auth: {peer: {networkProtected: true}}}";
+    let mut rendered = render("setstone", values).unwrap();
     rendered.values_mut().for_each(without_release);
     let [kustomization] = &documents(&root().join("k8s/base/kustomization.yaml"))[..] else { panic!() };
     let labels = &kustomization["labels"][0]["pairs"];
@@ -88,7 +88,8 @@ fn the_chart_holds_what_the_base_holds() {
 
 /// A standby with all its Secrets.
 const STANDBY: &str = "{standby: {source: 'east:2379', caSecret: ca, certSecret: cert, userSecret: user},
-    auth: {rbac: {rootPassword: p}, client: {secureTransport: true}}, networkPolicy: {allowExternal: false}}";
+    auth: {rbac: {rootPassword: p}, client: {secureTransport: true}, peer: {networkProtected: true}},
+    networkPolicy: {allowExternal: false}}";
 
 /// Sets of values, each with a part of its result.
 const VALUES: &[(&str, &str)] = &[
@@ -112,7 +113,7 @@ const VALUES: &[(&str, &str)] = &[
         r#"component":"peers""#,
     ),
     (
-        "auth: {rbac: {existingSecret: '{{ .Release.Name }}-p', existingSecretPasswordKey: ''}}",
+        "auth: {rbac: {existingSecret: '{{ .Release.Name }}-p', existingSecretPasswordKey: ''}, peer: {networkProtected: true}}",
         r#""secretName":"a-p""#,
     ),
     ("backup: {to: 's3://b/{{ .Release.Name }}', check: {schedule: '@daily'}}", r#""s3://b/a""#),
@@ -181,7 +182,7 @@ const VALUES: &[(&str, &str)] = &[
         r#""emptyDir":{"medium":"Memory","sizeLimit":"1Gi"}"#,
     ),
     (
-        "auth: {rbac: {rootPassword: p}}\nservice: {type: LoadBalancer, ports: {client: 12379}, nodePorts: {client: 30079}, loadBalancerSourceRanges: [10.0.0.0/8]}",
+        "auth: {rbac: {rootPassword: p}, peer: {networkProtected: true}}\nservice: {type: LoadBalancer, ports: {client: 12379}, nodePorts: {client: 30079}, loadBalancerSourceRanges: [10.0.0.0/8]}",
         r#""nodePort":30079"#,
     ),
     (
@@ -193,10 +194,13 @@ const VALUES: &[(&str, &str)] = &[
         r#""a-setstone-client":"true""#,
     ),
     (
-        "{auth: {rbac: {create: true, existingSecret: pw, existingSecretPasswordKey: p}}}",
+        "{auth: {rbac: {create: true, existingSecret: pw, existingSecretPasswordKey: p}, peer: {networkProtected: true}}}",
         r#""items":[{"key":"p","path":"root-password"}],"secretName":"pw""#,
     ),
-    ("{auth: {rbac: {create: true, rootPassword: '007'}}}", r#"{"etcd-root-password":"007"}"#),
+    (
+        "{auth: {rbac: {create: true, rootPassword: '007'}, peer: {networkProtected: true}}}",
+        r#"{"etcd-root-password":"007"}"#,
+    ),
     // As after `helm upgrade --reuse-values` from a chart without these.
     ("{auth: {rbac: null}, backup: null, seed: null}", r#""replicas":3"#),
     ("backup: {to: /b, keySecret: k, check: {schedule: '@daily'}}", r#""age+file:///b""#),

@@ -193,7 +193,12 @@ fn the_notes_name_what_an_upgrade_leaves_unchanged() {
         ("persistence: {size: 1Gi}", "", "WARNING: the quota of 2Gi", true),
         ("", "extraEnvVars: [{name: SETSTONE_QUOTA_BACKEND_BYTES, value: 4GiB}]", "WARNING", true),
         ("", "{rbac: {create: false}, persistence: {size: 9Gi}}", "patch pvc data-a-setstone-0 ", true),
-        ("", "auth: {rbac: {rootPassword: p}}", "A cluster without the user root creates it", true),
+        (
+            "",
+            "auth: {rbac: {rootPassword: p}, peer: {networkProtected: true}}",
+            "A cluster without the user root creates it",
+            true,
+        ),
     ] {
         let objects = upgrade(&install(installed), values).unwrap();
         assert_eq!(notes(&objects).contains(part), is_said, "{values}: {part} in {}", notes(&objects));
@@ -231,14 +236,14 @@ fn pods_avoid_each_other_on_nodes_without_zones() {
     }
 }
 
-/// The chart of 0.7.0, and the present one with the defaults of that version, as `--reuse-values` makes it.
+/// The chart of 0.8.0, and the present one with the defaults of that version, as `--reuse-values` makes it.
 struct Released(tempfile::TempDir);
 
 impl Released {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        // The archive is `git archive 270e614 k8s/chart`, because a shallow clone lacks that commit.
-        let script = r#"tar -xf tests/fixtures/chart-0.7.0.tar.xz -C "$0" && cp -r k8s/chart "$0/reused" &&
+        // The archive is `git archive c6c234c k8s/chart`, because a shallow clone lacks that commit.
+        let script = r#"tar -xf tests/fixtures/chart-0.8.0.tar.xz -C "$0" && cp -r k8s/chart "$0/reused" &&
             cp "$0/k8s/chart/values.yaml" "$0/reused""#;
         let mut bash = command("bash", &["-c", script]);
         succeeds(bash.arg(folder.path()).current_dir(root()));
@@ -260,35 +265,34 @@ impl Released {
 
 #[test]
 #[ignore = "slow: needs helm"]
-fn an_upgrade_from_0_7_0_changes_only_what_the_changelog_names() {
+fn an_upgrade_from_0_8_0_changes_only_what_the_changelog_names() {
     let released = Released::new();
-    for (values, step, client) in [
-        ("", "", Admits::OwnNamespace),
-        ("", "exposeWithoutLogin: true", Admits::All),
-        ("service: {type: LoadBalancer}", "exposeWithoutLogin: true", Admits::All),
-        ("{auth: {rbac: {rootPassword: p}}, service: {type: NodePort}}", "", Admits::All),
-        ("auth: {client: {secureTransport: true, enableAuthentication: true}}", "", Admits::All),
-        ("backup: {to: /b, keepFor: 7d, keySecret: k}", "", Admits::OwnNamespace),
-        ("networkPolicy: {allowExternal: false}", "", Admits::SelectedPods),
+    for (values, takes_the_step, client) in [
+        ("", false, Admits::OwnNamespace),
+        ("", true, Admits::OwnNamespace),
+        ("{service: {type: LoadBalancer}, exposeWithoutLogin: true}", false, Admits::All),
+        ("{auth: {rbac: {rootPassword: p}}, service: {type: NodePort}}", true, Admits::All),
+        ("auth: {rbac: {rootPassword: p}, peer: {secureTransport: true}}", false, Admits::All),
+        ("auth: {client: {secureTransport: true, enableAuthentication: true}}", false, Admits::All),
+        ("backup: {to: /b, keepFor: 7d, keySecret: k}", false, Admits::OwnNamespace),
+        ("networkPolicy: {allowExternal: false}", false, Admits::SelectedPods),
     ] {
         let old = released.install(values);
-        let mut merged = yaml(values);
-        merged.as_object_mut().unwrap().append(yaml(step).as_object_mut().unwrap());
-        // `--reuse-values` keeps the default of 0.7.0.
-        for (new, compacts) in
-            released.upgrades(&old, &merged.to_string()).into_iter().zip(["false", "true", "true"])
-        {
+        let (mut merged, mut expected) = (yaml(values), variables(&old, &old));
+        if takes_the_step {
+            merged["auth"]["peer"]["networkProtected"] = json!(true);
+        } else {
+            expected.as_object_mut().unwrap().remove("SETSTONE_PEER_NETWORK_PROTECTED").unwrap();
+        }
+        for new in released.upgrades(&old, &merged.to_string()) {
             let mut new = new.unwrap_or_else(|error| panic!("{merged}: {error}"));
             new.remove(&key("ConfigMap", "notes"));
             assert!(old.keys().eq(new.keys()), "{merged}: {:?}", new.keys());
             assert_eq!(admits(new.values(), "client"), client, "{merged}");
             assert_eq!(pod(&new), pod(&old), "{merged}");
             assert_eq!(new[&key("Service", NAME)]["spec"], old[&key("Service", NAME)]["spec"], "{merged}");
-            let mut expected = variables(&old, &old);
             // A pod that restarts during a rollback has the old settings.
-            assert_eq!(variables(&new, &old), expected, "{merged}");
-            expected["SETSTONE_COMPACT_NEAR_QUOTA"] = json!(compacts);
-            expected["SETSTONE_PEER_NETWORK_PROTECTED"] = json!("true");
+            assert_eq!(variables(&new, &old), variables(&old, &old), "{merged}");
             assert_eq!(variables(&new, &new), expected, "{merged}");
         }
     }
@@ -296,25 +300,11 @@ fn an_upgrade_from_0_7_0_changes_only_what_the_changelog_names() {
 
 #[test]
 #[ignore = "slow: needs helm"]
-fn an_upgrade_from_0_7_0_stops_at_a_published_store_without_a_login() {
-    const VALUES: &str = "service: {type: LoadBalancer}";
+fn an_upgrade_from_0_8_0_stops_at_a_root_password_that_relies_on_the_policy() {
+    const VALUES: &str = "auth: {rbac: {rootPassword: p}}";
     let released = Released::new();
     for new in released.upgrades(&released.install(VALUES), VALUES) {
         let error = new.unwrap_err();
-        assert!(error.contains("set exposeWithoutLogin=true"), "{error}");
-    }
-}
-
-#[test]
-#[ignore = "slow: needs helm"]
-fn an_upgrade_from_0_7_0_accepts_users_without_a_policy_and_backups_without_a_folder() {
-    const VALUES: &str =
-        "{auth: {rbac: {rootPassword: p}}, networkPolicy: {enabled: false}, backup: {to: '', keep: 3}}";
-    let released = Released::new();
-    let old = released.install(VALUES);
-    assert_eq!(variables(&old, &old)["SETSTONE_BACKUP_KEEP"], "3");
-    for new in released.upgrades(&old, VALUES).map(Result::unwrap) {
-        let found = variables(&new, &new).to_string();
-        assert!(!found.contains("SETSTONE_BACKUP_") && !found.contains("SETSTONE_PEER_"), "{found}");
+        assert!(error.contains("set auth.peer.networkProtected=true"), "{error}");
     }
 }

@@ -9,7 +9,8 @@ use super::chart::{Objects, render_chart, render_with};
 use super::kinds::documents;
 use super::root;
 
-const USERS: &str = "auth: {rbac: {rootPassword: p}}";
+const USERS: &str = "auth: {rbac: {rootPassword: p}, peer: {networkProtected: true}}";
+const CLOSED: &str = "auth: {peer: {networkProtected: true}}";
 const CLIENT_TLS: &str = "auth: {client: {secureTransport: true}}";
 const PEER_TLS: &str = "auth: {peer: {secureTransport: true}}";
 const ISSUED: &str =
@@ -95,19 +96,19 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("preferredLeaderZones", "", "[a, b]", r#""SETSTONE_PREFERRED_LEADER_ZONES":"a,b""#),
     ("compactNearQuota", "", "false", r#""SETSTONE_COMPACT_NEAR_QUOTA":"false""#),
     ("exposeWithoutLogin", "", "true", r#"{"ports":[{"port":"client"},{"port":"admin"}]}"#),
-    ("auth.peer.networkProtected", "", "false", "!SETSTONE_PEER_NETWORK_PROTECTED"),
+    ("auth.peer.networkProtected", "", "true", "SETSTONE_PEER_NETWORK_PROTECTED"),
     ("auditLog.to", "", "stdout", r#""SETSTONE_AUDIT_LOG":"stdout""#),
     ("auditLog.prefixes", "auditLog: {to: stdout}", "[/a/, /b/]", r#""SETSTONE_AUDIT_PREFIXES":"/a/,/b/""#),
     ("listenAddress", "", "'[::]'", r#""SETSTONE_LISTEN_CLIENT":"[::]:2379""#),
     ("extraEnvVars", "", "[{name: A, value: b}]", r#"{"name":"A","value":"b"}"#),
     ("extraEnvVarsCM", "", "c", r#""configMapRef":{"name":"c"}"#),
     ("extraEnvVarsSecret", "", "s", r#""secretRef":{"name":"s"}"#),
-    ("auth.rbac.create", "auth: {rbac: {create: false, rootPassword: p}}", "true", "SETSTONE_ROOT_PASSWORD_FILE"),
-    ("auth.rbac.existingSecret", "", "mine", r#""path":"root-password"}],"secretName":"mine""#),
-    ("auth.rbac.existingSecret", "", "mine", "SETSTONE_ROOT_PASSWORD_FILE"),
+    ("auth.rbac.create", "auth: {rbac: {create: false, rootPassword: p}, peer: {networkProtected: true}}", "true", "SETSTONE_ROOT_PASSWORD_FILE"),
+    ("auth.rbac.existingSecret", CLOSED, "mine", r#""path":"root-password"}],"secretName":"mine""#),
+    ("auth.rbac.existingSecret", CLOSED, "mine", "SETSTONE_ROOT_PASSWORD_FILE"),
     ("auth.rbac.existingSecretPasswordKey", USERS, "k", r#"{"key":"k","path":"root-password"}"#),
-    ("auth.rbac.rootPassword", "", "secret", r#"{"etcd-root-password":"secret"}"#),
-    ("auth.rbac.rootPassword", "", "secret", "SETSTONE_ROOT_PASSWORD_FILE"),
+    ("auth.rbac.rootPassword", CLOSED, "secret", r#"{"etcd-root-password":"secret"}"#),
+    ("auth.rbac.rootPassword", CLOSED, "secret", "SETSTONE_ROOT_PASSWORD_FILE"),
     ("auth.client.secureTransport", "", "true", r#""SETSTONE_CERT_FILE":"/tls/client/tls.crt""#),
     ("auth.client.existingSecret", CLIENT_TLS, "mine", r#""secretName":"mine""#),
     ("auth.client.certFilename", CLIENT_TLS, "c", r#""SETSTONE_CERT_FILE":"/tls/client/c""#),
@@ -213,7 +214,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
 
 /// Values that replace other values, and the beginnings of the paths that then fail.
 const EXCLUSIONS: &[(&str, &[&str])] = &[
-    ("auth: {rbac: {existingSecret: s}}", &["auth.rbac.rootPassword"]),
+    ("auth: {rbac: {existingSecret: s}, peer: {networkProtected: true}}", &["auth.rbac.rootPassword"]),
     ("auth: {client: {secureTransport: true, caFilename: ''}}", &["auth.client.enableAuthentication"]),
     (ISSUED, &["auth.client.c", "auth.peer.c"]),
     ("affinity: {nodeAffinity: {}}", &["podAntiAffinityPreset", "nodeAffinityPreset.type"]),

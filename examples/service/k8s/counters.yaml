@@ -142,7 +142,7 @@ spec:
               value: counters-peers
             - name: SETSTONE_DATA_DIR
               value: /data/counters
-            # The NetworkPolicy above closes the peer port.
+            # The NetworkPolicy above closes the peer port, if your network plugin enforces it. Otherwise use peer TLS.
             - name: SETSTONE_PEER_NETWORK_PROTECTED
               value: "true"
             - name: SETSTONE_GRACE_PERIOD

@@ -30,32 +30,31 @@ Service or a NetworkPolicy changes at once.
 {{- if not (or (include "setstone.confinedAnnotation" .) (include "setstone.awaitsLogin" .)) }}true{{ end -}}
 {{- end -}}
 
-{{/* Not empty if the NetworkPolicy admits only the members to the peer port. A rule without a port admits to all. */}}
-{{- define "setstone.policyClosesPeerPort" -}}
-{{- $isClosed := .Values.networkPolicy.enabled -}}
+{{/* Not empty if a rule of extraIngress includes the peer port. A rule without a port includes all. */}}
+{{- define "setstone.rulesOpenPeerPort" -}}
 {{- range $rule := include "setstone.render" (dict "value" (.Values.networkPolicy.extraIngress | default list) "context" .) | fromYamlArray -}}
 {{- range $rule.ports | default (list dict) -}}
 {{- $port := include "setstone.scalar" .port -}}
 {{- $isInRange := and (le (atoi $port) 2380) (ge (int .endPort) 2380) -}}
-{{- if and (eq (.protocol | default "TCP") "TCP") (or (has $port (list "" "peer" "2380")) $isInRange) }}{{ $isClosed = false }}{{ end -}}
+{{- if and (eq (.protocol | default "TCP") "TCP") (or (has $port (list "" "peer" "2380")) $isInRange) }}true{{ end -}}
 {{- end -}}
 {{- end -}}
-{{- if $isClosed }}true{{ end -}}
-{{- end -}}
-
-{{/* Not empty if only the members reach the peer port, by auth.peer.networkProtected or else by the NetworkPolicy. */}}
-{{- define "setstone.peerNetworkProtected" -}}
-{{- $stated := .Values.auth.peer.networkProtected -}}
-{{- if ternary $stated (include "setstone.policyClosesPeerPort" .) (kindIs "bool" $stated) }}true{{ end -}}
 {{- end -}}
 
-{{/* What to do if the store has users, and the values show nothing that protects its peer port. Otherwise empty. */}}
-{{- define "setstone.openPeerPort" -}}
-{{- if and (include "setstone.hasUsers" .) (not .Values.auth.peer.secureTransport) (not (include "setstone.peerNetworkProtected" .))
-  (not (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_PEER_NETWORK_PROTECTED")))
-  (not (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_PEER_TRUSTED_CA_FILE"))) -}}
-auth.rbac does not protect the peer port, which gives all data to every pod that reaches it.
-Set auth.peer.secureTransport, or networkPolicy.enabled with no rule in extraIngress that includes port 2380.
-If a mesh or a policy of your own admits only the members, set auth.peer.networkProtected=true.
+{{/*
+Not empty if the store has a root password, and the values state no protection of its peer port. The NetworkPolicy is
+none, because many network plugins ignore it.
+*/}}
+{{- define "setstone.lacksPeerProtection" -}}
+{{- $peer := .Values.auth.peer -}}
+{{- $isProtected := or $peer.secureTransport $peer.networkProtected
+  (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_PEER_TRUSTED_CA_FILE")) -}}
+{{- range .Values.extraEnvVars -}}
+{{- if eq (toString .name) "SETSTONE_PEER_NETWORK_PROTECTED" -}}
+{{- $isProtected = or $isProtected .valueFrom (eq (toString .value) "true") -}}
 {{- end -}}
+{{- end -}}
+{{- $hasPassword := or (include "setstone.hasUsers" .)
+  (include "setstone.hasVariable" (dict "context" . "name" "SETSTONE_ROOT_PASSWORD_FILE")) -}}
+{{- if and $hasPassword (not $isProtected) }}true{{ end -}}
 {{- end -}}

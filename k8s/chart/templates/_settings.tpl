@@ -88,7 +88,7 @@ SETSTONE_BACKUP_KEEP_FOR: {{ . | quote }}
 {{- if include "setstone.hasUsers" . }}
 SETSTONE_ROOT_PASSWORD_FILE: /auth/root-password
 {{- end }}
-{{- if include "setstone.peerNetworkProtected" . }}
+{{- if .Values.auth.peer.networkProtected }}
 SETSTONE_PEER_NETWORK_PROTECTED: "true"
 {{- end }}
 {{- if $client.secureTransport }}

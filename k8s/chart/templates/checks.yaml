@@ -174,11 +174,15 @@
 {{- end }}
 {{- end }}
 
-{{- /* The pods would found no cluster. One that exists keeps running, and without access to Kubernetes it may exist. */}}
-{{- $isNew := and (not .Release.IsUpgrade) (not $installed)
-  (include "setstone.lookup" (list "v1" "ConfigMap" (include "setstone.namespace" .) "kube-root-ca.crt") | fromJson) }}
-{{- if and $isNew (not $mayHaveVariables) (not (kindIs "bool" $peer.networkProtected)) }}
-{{- with include "setstone.openPeerPort" . }}{{ $wrong = append $wrong . }}{{ end }}
+{{- /* Without access to Kubernetes, an upgrade looks like an installation. So both messages have the steps. */}}
+{{- if include "setstone.lacksPeerProtection" . }}
+{{- $password := ternary (ternary "auth.rbac.existingSecret" "auth.rbac.rootPassword" (not (empty $rbac.existingSecret))) "SETSTONE_ROOT_PASSWORD_FILE" (not (empty $hasUsers)) }}
+{{- $wrong = append $wrong (printf "%s does not protect the peer port, which gives all data to every pod that reaches it" $password) }}
+{{- if not (or .Release.IsUpgrade $installed) }}
+{{- $wrong = append $wrong "For a new cluster, set auth.peer.secureTransport=true, with certManager.enabled or auth.peer.existingSecret" }}
+{{- end }}
+{{- $wrong = append $wrong "If your network plugin enforces the NetworkPolicy, or a mesh admits only the members, set auth.peer.networkProtected=true" }}
+{{- $wrong = append $wrong "Peer TLS cannot begin in a rollout. For a running cluster, follow docs/reference/kubernetes.md#add-peer-tls" }}
 {{- end }}
 
 {{- /* Values with which Kubernetes would refuse an object, or a member would exit. */}}
