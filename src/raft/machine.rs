@@ -55,7 +55,7 @@ use self::access::AccessState;
 use super::codec;
 use super::types::{self, LogId, StoredMembership};
 use crate::budget::{Budget, Share};
-use crate::env::workers;
+use crate::env::{steps, workers};
 use crate::error::Error;
 use crate::identity::Level;
 use crate::limits::{self, Threshold};
@@ -414,7 +414,10 @@ impl Machine {
     /// Removes a bounded number of records that are compacted, or that belong to a replaced content, from the
     /// engine. Returns false if there is nothing to remove now. Keeps what views need.
     pub fn compaction_step(&self) -> Result<bool, MachineError> {
-        let mut state = self.write_state();
+        steps::step(self.write_state(), |state| self.remove_some(state))
+    }
+
+    fn remove_some(&self, state: &mut State) -> Result<bool, MachineError> {
         if self.pins.any() || self.is_installing() {
             return Ok(false);
         }
@@ -446,13 +449,11 @@ impl Machine {
                 // Every batch ends with the applied id. It comes from the engine, because `self.applied` lags
                 // behind until apply has released the lock.
                 if let Some(applied) = applied_record(&self.history.0)? {
-                    Self::seal(&mut batch, &log_id_of(&applied), &state);
+                    Self::seal(&mut batch, &log_id_of(&applied), state);
                 }
                 self.history.0.commit(batch)?;
-                self.summary.update(&state);
-                self.publish_compacted(&state);
-                // The next step may follow at once, and must not overtake calls that wait.
-                RwLockWriteGuard::unlock_fair(state);
+                self.summary.update(state);
+                self.publish_compacted(state);
                 Ok(true)
             }
             None => Ok(false),

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use parking_lot::RwLockWriteGuard;
 use tokio::time::Instant;
 
 use super::long_read::LongRead;
 use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
 use crate::env::simulated::withheld;
+use crate::env::steps::Exclusive as _;
 use crate::env::tasks::OneThread;
 use crate::env::{Tasks, run_blocking};
 use crate::limits::Threshold;
@@ -250,7 +250,7 @@ impl Machine {
             self.publish_compacted(&state);
         }
         // The next entry may follow at once, and must not overtake readers that wait.
-        RwLockWriteGuard::unlock_fair(state);
+        state.pass_on();
         if let Some(metrics) = self.metrics() {
             operations::count(&metrics.store, requests, &applied.replies, leases, left);
             let refused =

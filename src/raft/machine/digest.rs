@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{APPLIED_KEY, EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
+use crate::env::steps;
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::{Digest, DigestReader, LoadError, Reason, State, Verified};
@@ -120,10 +121,11 @@ impl Machine {
     /// # Errors
     /// Every error is proof that this member's state is damaged, unless the engine was closed.
     pub(crate) fn verify_step(&self) -> Result<Verified, MachineError> {
-        let mut state = self.write_state();
-        if self.is_installing() {
-            return Ok(Verified { bytes: 0, is_complete: false });
-        }
-        state.verify_step(&self.history, limits::VERIFY_STEP_BYTES).map_err(|mismatch| damaged(&mismatch))
+        steps::step(self.write_state(), |state| {
+            if self.is_installing() {
+                return Ok(Verified { bytes: 0, is_complete: false });
+            }
+            state.verify_step(&self.history, limits::VERIFY_STEP_BYTES).map_err(|mismatch| damaged(&mismatch))
+        })
     }
 }

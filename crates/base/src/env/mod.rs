@@ -12,6 +12,7 @@
 //! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files; `late_answers`
 //!   lets both use a slow server
 //! * `tasks`: blocking work; `slices`: scheduler time slices of its threads; `workers`: waits in async tasks
+//! * `steps`: long work under a lock, which lets waiting threads in
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
 //! * `mounts`: whether a directory is on the mount of `/`
@@ -34,6 +35,7 @@ pub mod simulated;
 pub mod simulated_files;
 #[cfg(target_os = "linux")]
 mod slices;
+pub mod steps;
 pub mod system_names;
 pub mod tasks;
 pub mod test_files;

@@ -25,9 +25,9 @@ use parking_lot::{Mutex, RecursiveRwLock, RwLock};
 use sled::{Db, IVec};
 
 use super::{Batch, Engine, EngineError, MemoryEngine, Result};
-use crate::env::Files;
 use crate::env::files::{Kind, Open};
 use crate::env::real_files::RealFiles;
+use crate::env::{Files, steps};
 use crate::reserve::check_spare_room;
 
 /// Pairs that are copied at a time. Commits wait meanwhile.
@@ -309,31 +309,42 @@ impl SledEngine {
             if step.is_multiple_of(LOOK_STEPS) {
                 check_spare_room(&RealFiles, next, 0)?;
             }
-            let mut copy = self.copy.lock();
-            let new = copy.clone().filter(|_| self.current.read().is_some()).ok_or(EngineError::Closed)?;
-            let mut last = None;
-            let mut pairs = old.database()?.range::<&[u8], _>(&from[..]..);
-            for _ in 0..COPY_STEP {
-                let Some((key, value)) = guarded(|| pairs.next().transpose())? else { break };
-                guarded(|| new.database.as_ref().map(|database| database.insert(&key, value)).transpose())?;
-                last = Some(key);
-            }
-            let Some(last) = last else {
-                let database = new.database()?;
-                guarded(|| database.flush())?;
-                let mut current = self.current.write();
-                // If the engine was closed meanwhile, it must stay closed.
-                if current.is_none() {
-                    return Err(EngineError::Closed);
-                }
-                RealFiles.rename(&with_suffix(next, UNUSED), &with_suffix(&old.directory, UNUSED))?;
-                *current = copy.take();
-                return Ok(());
-            };
+            let last = steps::step(self.copy.lock(), |copy| self.fill_step(copy, old, next, &from))?;
+            let Some(last) = last else { break };
             // Continue at the smallest key that is greater than the last one.
             from = [&last[..], &[0]].concat();
         }
         Ok(())
+    }
+
+    /// Copies the next pairs, and returns the last key. If none is left, switches to the copy.
+    fn fill_step(
+        &self,
+        copy: &mut Option<Arc<Opened>>,
+        old: &Opened,
+        next: &Path,
+        from: &[u8],
+    ) -> Result<Option<IVec>> {
+        let new = copy.clone().filter(|_| self.current.read().is_some()).ok_or(EngineError::Closed)?;
+        let mut last = None;
+        let mut pairs = old.database()?.range::<&[u8], _>(from..);
+        for _ in 0..COPY_STEP {
+            let Some((key, value)) = guarded(|| pairs.next().transpose())? else { break };
+            guarded(|| new.database.as_ref().map(|database| database.insert(&key, value)).transpose())?;
+            last = Some(key);
+        }
+        if last.is_none() {
+            let database = new.database()?;
+            guarded(|| database.flush())?;
+            let mut current = self.current.write();
+            // If the engine was closed meanwhile, it must stay closed.
+            if current.is_none() {
+                return Err(EngineError::Closed);
+            }
+            RealFiles.rename(&with_suffix(next, UNUSED), &with_suffix(&old.directory, UNUSED))?;
+            *current = copy.take();
+        }
+        Ok(last)
     }
 }
 

@@ -7,6 +7,7 @@ use super::sizes::file_bytes;
 use super::tree::{Edits, First, Tree, Used};
 use super::{PageStore, Writer};
 use crate::engine::{EngineError, Result, RoundCost};
+use crate::env::steps;
 use crate::limits::Threshold;
 use crate::reserve::check_spare_room;
 
@@ -94,10 +95,10 @@ impl PageStore {
         let mut is_empty = false;
         while !is_empty {
             check()?;
-            let mut writer = self.writer()?;
-            is_empty = self.empty_step(&mut writer, &mut emptied)?;
-            let file = writer.appender.file.clone();
-            drop(writer);
+            let file = steps::step(self.writer()?, |writer| -> Result<_> {
+                is_empty = self.empty_step(writer, &mut emptied)?;
+                Ok(writer.appender.file.clone())
+            })?;
             // Otherwise the steps outrun the disk, and the log's syncs wait behind all of them.
             self.syncing(|| Ok(file.sync_data()?))?;
         }
