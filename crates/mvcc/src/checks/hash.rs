@@ -4,7 +4,9 @@
 //! progress of physical compaction. Hashes are comparable only if their compacted revisions are equal.
 
 use crate::key_index::sums::{self, EtcdSum, KvHash};
+use crate::limits::Threshold;
 use crate::records::history::History;
+use crate::records::record::Stored;
 use crate::records::record_reader;
 use crate::refusal::Refusal;
 use crate::{Revision, State};
@@ -84,8 +86,8 @@ impl State {
         Ok(HashPlan { sum, compacted: self.compacted, through, cursor: Revision::default() })
     }
 
-    /// Reads up to `records` more records. Returns `true` once the hash is complete. Writes may continue
-    /// between two steps.
+    /// Reads up to `records` more records, and stops after the one that fills [`Threshold::StepBytes`]. Returns `true`
+    /// once the hash is complete. Writes may continue between two steps.
     ///
     /// # Errors
     /// [`Refusal::Compacted`] if the store was compacted since the plan was made. The caller starts again
@@ -102,25 +104,41 @@ impl State {
         if self.compacted != plan.compacted {
             return Err(Refusal::Compacted);
         }
-        let count = records.max(1);
         let history = self.area.of(history);
-        let found = record_reader::next_records(&history, plan.cursor, plan.through, count)?;
-        for (base, value) in &found {
-            for stored in record_reader::stored_entries(&history, *base, value)? {
-                let entry = &stored.entry;
-                match &mut plan.sum {
-                    Sum::Etcd(sum) => sum.add(&self.index, &stored),
-                    Sum::Members(hash)
-                        if entry.revision.main <= plan.through
-                            && self.index.is_kept(entry.revision, &entry.key, self.compacted) =>
-                    {
-                        *hash = sums::add_fields(*hash, &stored);
-                    }
-                    Sum::Members(_) | Sum::Known(_) => {}
+        let (mut left, mut batch, mut bytes) = (records.max(1), 1, 0);
+        while left > 0 {
+            let found = record_reader::next_records(&history, plan.cursor, plan.through, batch)?;
+            for (base, value) in &found {
+                for stored in record_reader::stored_entries(&history, *base, value)? {
+                    bytes += stored.entry.key.len() + stored.value_length();
+                    self.add_to_hash(plan, &stored);
+                }
+                plan.cursor = record_reader::after(*base);
+                if Threshold::StepBytes.is_reached_by(bytes) {
+                    return Ok(false);
                 }
             }
-            plan.cursor = record_reader::after(*base);
+            if found.len() < batch {
+                return Ok(true);
+            }
+            // The batches grow, so a step fetches at most twice the records that it hashes.
+            left -= batch;
+            batch = left.min(2 * batch);
         }
-        Ok(found.len() < count)
+        Ok(false)
+    }
+
+    fn add_to_hash(&self, plan: &mut HashPlan, stored: &Stored) {
+        let entry = &stored.entry;
+        match &mut plan.sum {
+            Sum::Etcd(sum) => sum.add(&self.index, stored),
+            Sum::Members(hash)
+                if entry.revision.main <= plan.through
+                    && self.index.is_kept(entry.revision, &entry.key, self.compacted) =>
+            {
+                *hash = sums::add_fields(*hash, stored);
+            }
+            Sum::Members(_) | Sum::Known(_) => {}
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{Store, delete, put};
 use crate::command::Refusal;
+use crate::limits::Threshold;
 use crate::{HashForm, KvHash};
 
 /// The store of `put k 1`, `put k 2`, `put k 3`, `del k`, `put k 9`.
@@ -87,4 +88,26 @@ fn a_hash_of_compressed_values_is_that_of_the_raw_ones_and_decompresses_nothing(
     }
     assert_eq!(frames, 2);
     assert_eq!(hashes(&compressed), hashes(&raw));
+}
+
+#[test]
+fn a_step_of_a_hash_ends_after_its_bytes() {
+    let step_bytes = Threshold::StepBytes.get();
+    for (compresses, value_bytes, steps) in
+        [(false, 10, 1), (false, step_bytes / 4, 3), (false, 2 * step_bytes, 9), (true, 2 * step_bytes, 9)]
+    {
+        let mut store = Store { compresses, ..Store::default() };
+        for number in 0..8 {
+            store.put(&number.to_string(), &"v".repeat(value_bytes));
+        }
+        for form in [HashForm::Etcd, HashForm::Members] {
+            let run = |records| {
+                let mut plan = store.state.plan_hash(0, form).unwrap();
+                let count =
+                    (1..=9).find(|_| store.state.hash_step(&store.engine, &mut plan, records).unwrap());
+                (count, plan.finish())
+            };
+            assert_eq!(run(512), (Some(steps), run(1).1), "{value_bytes} bytes, {form:?}");
+        }
+    }
 }
