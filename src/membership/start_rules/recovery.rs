@@ -4,6 +4,7 @@
 //! Decides which survivor holds the newest data, which command helps, and whether this disk may continue
 //! alone. Only an administrator can state that the missing disks are lost. Silence never proves it.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -188,12 +189,13 @@ pub(in crate::membership) fn advice(
     if answers.described().any(|(_, _, described)| described.leader().is_some()) {
         return None;
     }
-    // The newest disk of each cluster.
+    // The newest disk of each cluster. All pods must break a tie alike, or each would name another.
+    let rank = |disk: &Disk| (disk.held.last, disk.what == What::Member, Reverse(disk.ordinal));
     let mut newest: BTreeMap<ClusterId, (&str, &Disk)> = BTreeMap::new();
     for (name, disk) in disks.iter().copied() {
         if matches!(disk.what, What::Member | What::Lost { .. }) && !disk.held.is_nothing() {
             let best = newest.entry(disk.cluster).or_insert((name, disk));
-            if disk.held.last > best.1.held.last {
+            if rank(disk) > rank(best.1) {
                 *best = (name, disk);
             }
         }

@@ -315,3 +315,24 @@ fn a_spare_counts_like_a_voter() {
     let advice = advice(&survivor, &silent, &facts()).unwrap();
     assert!(advice.contains(&format!("--cluster {X} --gone s-3 --yes")), "{advice}");
 }
+
+#[test]
+fn survivors_with_equal_logs_name_the_same_one() {
+    let five = Membership { configs: vec![(0..5).map(id).collect()], members: Vec::new() };
+    let disk = |ordinal, last| Disk { membership: five.clone(), ..member(ordinal, last) };
+    let said = |own: &Disk, other: &Disk| {
+        let blank = |ordinal| (ordinal, Some(Disk::blank(1)));
+        let others = answers([(other.ordinal, Some(other.clone())), blank(2), blank(3), blank(4)]);
+        let name = format!("s-{}.s.default.svc", own.ordinal);
+        advice(own, &others, &Facts { ordinal: own.ordinal, name, ..facts() }).unwrap()
+    };
+    for (first, second, named) in [
+        (disk(0, 10), disk(1, 10), "s-0"),
+        (disk(0, 10), disk(1, 11), "s-1"),
+        (lost(disk(0, 10)), disk(1, 10), "s-1"),
+    ] {
+        for said in [said(&first, &second), said(&second, &first)] {
+            assert!(said.contains(&format!("kubectl exec {named} --")), "{said}");
+        }
+    }
+}
