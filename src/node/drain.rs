@@ -56,7 +56,7 @@ impl Drain {
             && led.elapsed() < limits::LEADERLESS_AT_STOP
         {
             looks.tick().await;
-            if self.gate.consensus().is_none_or(Consensus::leader_is_alive) {
+            if self.gate.consensus().is_none_or(Consensus::leader_has_quorum) {
                 led = Instant::now();
             }
         }

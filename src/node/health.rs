@@ -353,7 +353,7 @@ impl Health {
         let consensus = self.gate.consensus();
         let position = consensus.map_or_default(Consensus::position);
         let leader_known = match consensus {
-            Some(consensus) => consensus.leader_is_alive(),
+            Some(consensus) => consensus.leader_has_quorum(),
             None => start.leader_known,
         };
         if leader_known {

@@ -310,11 +310,11 @@ impl Consensus {
         &self.inner.liveness.route
     }
 
-    /// The leader, if it is alive. A member whose disk hangs accepts no heartbeats, but it is sick only while its peers
+    /// The leader, if it is alive and has a quorum. A member whose disk hangs accepts no heartbeats, but it is sick only while its peers
     /// report a leader.
     pub(super) fn live_leader(&self) -> Option<NodeId> {
         let of_peers = self.is_sick().then(|| self.route().leader()).flatten().filter(|id| *id != self.id());
-        of_peers.or_else(|| self.leader().filter(|_| self.leader_is_alive()))
+        of_peers.or_else(|| self.leader().filter(|_| self.leader_has_quorum()))
     }
 
     /// Whether this member leads.
@@ -326,6 +326,13 @@ impl Consensus {
     /// quorum has answered it.
     pub fn leader_is_alive(&self) -> bool {
         self.inner.liveness.leader_is_alive()
+    }
+
+    /// Whether the leader is alive, and has not stated that it lacks a quorum. Only such a leader serves clients.
+    pub(crate) fn leader_has_quorum(&self) -> bool {
+        let statement = &self.inner.peer_state.statement;
+        let is_lacking = |leader| leader != self.id() && statement.lacks_quorum(leader);
+        self.leader_is_alive() && !self.leader().is_some_and(is_lacking)
     }
 
     /// Notes that this member accepted a message of its leader.

@@ -1,4 +1,4 @@
-//! What the first of two members answers while it lacks the second one.
+//! What members answer while they lack a majority.
 
 use std::time::Duration;
 
@@ -8,16 +8,17 @@ use serde_json::json;
 use tonic::Code;
 
 use super::Cluster;
+use super::backups::changes;
 use super::ports::{ask, metric};
 use super::tokens::{enable_users, token_of, with_token};
-use crate::client::Kv;
+use crate::client::{Client as _, Kv};
 use crate::limits;
 use crate::proto::etcdserverpb as pb;
 use crate::proto::etcdserverpb::cluster_client::ClusterClient;
 use crate::proto::etcdserverpb::kv_client::KvClient;
 use crate::proto::etcdserverpb::lease_client::LeaseClient;
 use crate::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use crate::world::{MOMENT, advance, apply, story};
+use crate::world::{MOMENT, Reach, advance, apply, story};
 
 const ADMIN_PORT: u16 = 2390;
 /// The errors of a call without a quorum. It gets the second one if its deadline ends an attempt.
@@ -166,5 +167,89 @@ async fn questions_about_leases_of_one_user_leave_room_for_another() {
     };
     tokio::join!(ask(&bob), rejoin).0.unwrap();
     drop(flood);
+    cluster.shutdown().await;
+}
+
+/// Time in which all members notice that the majority is gone: the leader's timeout and one step, or two timeouts.
+const NOTICED: Duration = Duration::from_secs(2);
+
+/// Checks for a minute that the members neither serve nor name a leader. That spans two quiet periods of a leader.
+async fn assert_none_serves(cluster: &Cluster, members: &[usize]) {
+    for look in 0..120 {
+        for &member in members {
+            let status = cluster.status(member);
+            let seen = (status.ready, status.serving, status.consensus.leader);
+            assert_eq!(seen, (false, false, None), "member {member} at look {look}");
+        }
+        advance(Duration::from_millis(500)).await;
+    }
+}
+
+/// Ends a majority of the members. `first` is the distance of the first survivor from the leader.
+async fn lose_majority(size: u16, first: usize) {
+    let mut cluster = Cluster::start(size).await;
+    Kv::put(&cluster.node(0).client(), "k", "v").await.unwrap();
+    advance(Duration::from_secs(3)).await;
+    let (leader, size) = (cluster.leader().await, usize::from(size));
+    let members: Vec<usize> = (0..size).map(|step| (leader + first + step) % size).collect();
+    let (survivors, dead) = members.split_at(size / 2);
+    for &member in dead {
+        cluster.crash(member).await;
+    }
+    advance(NOTICED).await;
+    assert_none_serves(&cluster, survivors).await;
+
+    let mut printed = 0;
+    for &member in survivors {
+        printed += usize::from(cluster.status(member).start.hint.unwrap().contains("recover --cluster"));
+        let request = pb::RangeRequest { key: "k".into(), serializable: true, ..pb::RangeRequest::default() };
+        let range = KvClient::new(cluster.channel(member)).range(request).await;
+        assert_eq!(range.unwrap().into_inner().count, 1);
+        let backup = cluster.node(member).client().snapshot().await.unwrap().value;
+        assert_eq!(changes(backup).await.unwrap().len(), 1);
+    }
+    assert_eq!(printed, 1, "survivors that print the command for a recovery");
+
+    cluster.start_again(dead[0]).await;
+    for &member in survivors {
+        cluster.serves(member).await;
+    }
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_leader_and_its_follower_do_not_serve_without_the_other_three() {
+    lose_majority(5, 0).await;
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn no_survivor_of_a_majority_serves() {
+    for (size, first) in [(3, 0), (3, 1), (5, 1)] {
+        lose_majority(size, first).await;
+    }
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_follower_on_the_leaders_side_of_a_partition_does_not_serve() {
+    let cluster = Cluster::start(5).await;
+    let leader = cluster.leader().await;
+    let minority = [leader, (leader + 1) % 5];
+    let majority = [2, 3, 4].map(|step| (leader + step) % 5);
+    let set_reach = |reach| {
+        for (one, other) in minority.into_iter().flat_map(|one| majority.map(|other| (one, other))) {
+            cluster.set_peer_reach(one, other, reach);
+            cluster.set_peer_reach(other, one, reach);
+        }
+    };
+    set_reach(Reach::Silent);
+    advance(NOTICED).await;
+    assert_none_serves(&cluster, &minority).await;
+    Kv::put(&cluster.node(majority[0]).client(), "k", "v").await.unwrap();
+    set_reach(Reach::Open);
+    for member in minority {
+        cluster.serves(member).await;
+    }
     cluster.shutdown().await;
 }

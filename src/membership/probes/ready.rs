@@ -19,8 +19,8 @@ pub struct Look {
     pub loading: bool,
     /// Whether the pod was told to stop.
     pub draining: bool,
-    /// Whether a leader is known: this member heard from it, or a quorum acknowledged this member as leader,
-    /// within one election time-out. On a pod without consensus, whether another pod knows a leader.
+    /// Whether a leader with a quorum is known: this member heard from it, or a quorum acknowledged this member as
+    /// leader, within one election time-out. On a pod without consensus, whether another pod knows a leader.
     pub leader_known: bool,
     /// Time without a leader; zero if one is known.
     pub leaderless_for: Duration,

@@ -9,7 +9,7 @@ use crate::identity::{NodeId, Ordinal, OrdinalRange};
 /// What consensus reports on a pod where it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ConsensusView {
-    /// The leader: this member itself, or the one that it heard from within an election time-out.
+    /// The leader, if it has a quorum: this member itself, or the one that it heard from within an election time-out.
     pub leader: Option<NodeId>,
     /// Current term.
     pub term: u64,

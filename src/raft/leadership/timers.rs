@@ -41,7 +41,9 @@ pub(in crate::raft) async fn send_heartbeats(consensus: Consensus, interval: Dur
         }
         let is_quiet = is_quiet(had_quorum.elapsed(), longest);
         consensus.inner.peer_state.is_quiet.store(is_quiet, Ordering::Relaxed);
-        consensus.inner.peer_state.statement.note(consensus.id(), consensus.spared_members());
+        // The first answers to a new leader take up to one step.
+        let lacks_quorum = had_quorum.elapsed() > consensus.inner.liveness.election_step();
+        consensus.inner.peer_state.statement.note(consensus.id(), consensus.spared_members(), lacks_quorum);
         if consensus.raft().trigger().heartbeat().await.is_err() {
             return;
         }

@@ -224,7 +224,9 @@ impl Peer {
         deadline: Duration,
     ) -> Result<Appended, RpcError> {
         let spared = self.state.statement.made_by(self.mine.node);
-        let message = peer::AppendRequest { spared, ..wire::append_to_wire(self.envelope(), &request) };
+        let lacks_quorum = self.state.statement.lacks_quorum(self.mine.node);
+        let message =
+            peer::AppendRequest { spared, lacks_quorum, ..wire::append_to_wire(self.envelope(), &request) };
         self.metrics.traffic.sent.inc_by(message.encoded_len() as u64);
         let call = std::mem::take(&mut self.heartbeats).ask(|| Some(self.channel.clone()), message);
         let sent = Instant::now();

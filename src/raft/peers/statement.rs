@@ -1,4 +1,4 @@
-//! A leader's statement of the members without which it still has a majority (`docs/design/links.md`).
+//! A leader's statement of whether it has a majority, and without which members it still has one (`docs/design/links.md`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +25,7 @@ pub(in crate::raft) fn spared(
 struct Statement {
     leader: NodeId,
     spared: Vec<NodeId>,
+    lacks_quorum: bool,
     at: Instant,
 }
 
@@ -33,8 +34,14 @@ struct Statement {
 pub(crate) struct LastStatement(Arc<Mutex<Option<Statement>>>);
 
 impl LastStatement {
-    pub(crate) fn note(&self, leader: NodeId, spared: Vec<NodeId>) {
-        *self.0.lock() = Some(Statement { leader, spared, at: Instant::now() });
+    pub(crate) fn note(&self, leader: NodeId, spared: Vec<NodeId>, lacks_quorum: bool) {
+        *self.0.lock() = Some(Statement { leader, spared, lacks_quorum, at: Instant::now() });
+    }
+
+    /// Returns whether `leader` has last stated that it has no quorum. That does not expire, because such a leader holds
+    /// back its heartbeats, and goes on sending entries.
+    pub(crate) fn lacks_quorum(&self, leader: NodeId) -> bool {
+        self.0.lock().as_ref().is_some_and(|last| last.leader == leader && last.lacks_quorum)
     }
 
     /// Returns the ids for a heartbeat of `leader`; none unless it has just made the statement.

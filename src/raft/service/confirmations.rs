@@ -59,12 +59,13 @@ impl Service {
         let (cut_off, is_unanswered) =
             (consensus.is_cut_off_from(leader), consensus.is_unanswered_by(leader));
         let spared = message.spared.iter().copied().map(NodeId).collect();
+        let lacks_quorum = message.lacks_quorum;
         let _answering = consensus.inner.answering_heartbeat.clone();
         let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
         let response = take_heartbeat(consensus, request).await?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             consensus.note_leader();
-            consensus.inner.peer_state.statement.note(leader, spared);
+            consensus.inner.peer_state.statement.note(leader, spared, lacks_quorum);
         }
         let answer = wire::appended_to_wire(&response);
         let (boot, boot_random) = consensus.boot();

@@ -56,6 +56,9 @@ pub struct AppendRequest {
     /// Only in heartbeats: the members without which a majority answers the leader, and reaches it. Empty up to 0.6.0.
     #[prost(fixed64, repeated, tag = "7")]
     pub spared: ::prost::alloc::vec::Vec<u64>,
+    /// Only in heartbeats: no majority has answered the leader for a while. Never set up to 0.8.0.
+    #[prost(bool, tag = "8")]
+    pub lacks_quorum: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendResponse {
