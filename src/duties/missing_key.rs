@@ -1,7 +1,7 @@
 //! A member without a key beside encrypted backups (docs/design/encryption.md). It uploads nothing, says so in its status,
 //! and leaves the lead to a member with a key.
 
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::uploads::Uploading;
 use crate::backups::folder::Catalog;
@@ -9,6 +9,7 @@ use crate::backups::folder::form::{Form, looks_encrypted};
 use crate::backups::place::name::Name;
 use crate::backups::place::{PlaceError, Remedy};
 use crate::limits;
+use crate::raft::fitness::Cause;
 
 /// Returns the backups with the latest time. Two members may make one in the same second.
 fn newest(catalog: &Catalog) -> Vec<Name> {
@@ -111,14 +112,9 @@ impl Uploading {
                 continue;
             }
             let holders = (self.world.key_holders)();
-            if holders.is_empty() {
-                continue;
-            }
-            let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
-            if self.consensus.hand_over(deadline, |id| holders.contains(&id)).await {
+            if self.consensus.step_down(Cause::MissingKey, Some(holders)).await {
                 self.warn("this member has handed over the lead, because it has no key for the backups");
             }
-            sleep(limits::MISSING_KEY_INTERVAL).await;
         }
     }
 }

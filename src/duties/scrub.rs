@@ -14,6 +14,7 @@ use crate::env::run_blocking;
 use crate::limits;
 use crate::mvcc::State;
 use crate::raft::Consensus;
+use crate::raft::fitness::Cause;
 use crate::raft::snapshot::Scrubbed;
 use crate::supervisor::Task;
 
@@ -110,7 +111,7 @@ async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) ->
     // The stop of a failed member is too hurried for a hand-over. And a leader that cannot send its snapshot gets no
     // turn while the member that needs it is away.
     if repairs || has_source && consensus.snapshots().is_damaged() {
-        consensus.hand_over(Instant::now() + limits::HANDOVER_TIMEOUT, |_| true).await;
+        consensus.step_down(Cause::DamagedState, None).await;
     }
     if repairs {
         tracing::warn!("stopping for a repair of the damaged state");

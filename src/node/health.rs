@@ -1,4 +1,4 @@
-//! Readiness and liveness, with reasons. Collects the facts from which `membership::probes::ready` decides.
+//! Readiness and liveness, with reasons. Collects the facts from which `raft::fitness` and `membership::probes::ready` decide.
 
 mod arrivals;
 mod lags;
@@ -28,6 +28,7 @@ use crate::identity::{Membership, NodeId, Ordinal};
 use crate::limits;
 use crate::membership::probes::ready::{self, Look};
 use crate::membership::{Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival};
+use crate::raft::fitness::{KnownLeader, Observed, Reason, judge};
 use crate::raft::{Consensus, Gate};
 use crate::status::{self, Location, MemberStatus};
 use crate::storage::Log;
@@ -36,9 +37,6 @@ use crate::supervisor::Supervisor;
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
 const INTERVAL: Duration = Duration::from_millis(250);
-
-/// Why a member that waits for space is not ready.
-const FULL_VOLUME: &str = "the volume is full, and no reserve is left; make room on it, or enlarge it";
 
 /// The health of a member.
 pub(super) struct Health {
@@ -63,8 +61,6 @@ pub(super) struct Health {
     name: String,
     serving: watch::Sender<bool>,
     ready: watch::Sender<bool>,
-    /// Whether clients stay while the disk is sick, but has not hung.
-    serves_when_slow: bool,
     /// Cancelled when the member becomes unready for good.
     pub(super) draining: CancellationToken,
     inner: Mutex<Inner>,
@@ -150,7 +146,6 @@ impl Health {
             name: config.name.clone(),
             serving,
             ready,
-            serves_when_slow: config.internal.serve_when_slow,
             draining: CancellationToken::new(),
             inner: Mutex::new(inner),
         }
@@ -270,13 +265,14 @@ impl Health {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut start = self.start.clone();
+        let mut faults = self.gate.dismissal().subscribe();
         let (mut leader, mut warnings) = (None, leaderless::Warnings::default());
         loop {
             tokio::select! {
                 _ = ticks.tick() => {}
                 Ok(()) = start.changed() => {}
                 () = self.leader_changed(leader) => {}
-                Some(()) = self.fitness_changed() => {}
+                Ok(()) = faults.changed() => {}
                 () = cancel.cancelled() => return,
             }
             leader = self.gate.consensus().and_then(crate::raft::Consensus::leader);
@@ -303,42 +299,28 @@ impl Health {
         }
     }
 
-    async fn fitness_changed(&self) -> Option<()> {
-        let consensus = self.gate.consensus()?;
-        let (mut sickness, mut faults) = (consensus.watch_sickness(), self.gate.dismissal().subscribe());
-        tokio::select! {
-            changed = sickness.changed() => changed.ok(),
-            changed = faults.changed() => changed.ok(),
-        }
+    /// Returns the observations for the judge. Before consensus runs, the start decision knows the leader.
+    fn observe(&self, start: &StartState) -> Observed {
+        let before_consensus = || Observed {
+            leader: if start.leader_known { KnownLeader::WithQuorum } else { KnownLeader::None },
+            waits_for_space: self.disk.reserve().waited().is_some(),
+            ..Observed::default()
+        };
+        self.gate.consensus().map_or_else(before_consensus, Consensus::observe)
     }
 
-    /// Describes the disk if the clients must use other members because of it.
-    fn reason_to_dismiss(&self) -> Option<String> {
-        let sickness = (*self.gate.consensus()?.watch_sickness().borrow())?;
-        self.gate.sick_disk().filter(|_| sickness.fails_calls() || !self.serves_when_slow)
-    }
-
-    /// Evaluates readiness and notifies subscribers of a change.
+    /// Joins the verdict on the member with the rules for its pod, and notifies subscribers of a change.
     fn evaluate(&self) -> Readiness {
         let start = self.start.borrow().clone();
-        let (mut readiness, sickness) = (readiness(&self.gather(&start)), self.reason_to_dismiss());
-        let quarantine = self.gate.consensus().and_then(|consensus| consensus.check_quarantine().err());
-        self.gate.dismissal().update(|faults| {
-            faults.has_sick_disk = sickness.is_some();
-            faults.is_quarantined = quarantine.is_some();
-        });
-        for (name, detail) in [
-            ("level_served", self.gate.consensus().and_then(crate::raft::Consensus::floor_obstacle)),
-            ("disk_sound", sickness),
-            ("volume_has_room", self.disk.reserve().waited().map(|_| FULL_VOLUME.to_owned())),
-            ("store_agrees", quarantine.map(|error| error.to_string())),
-            ("leader_linked", self.gate.dismissal().severance().map(|severance| severance.to_string())),
-        ] {
-            if let Some(detail) = detail {
-                (readiness.ready, readiness.serving) = (false, false);
-                readiness.clauses.push(ready::Clause { name, holds: false, detail });
-            }
-        }
+        let observed = self.observe(&start);
+        let verdict = judge(&observed);
+        let mut readiness = readiness(&self.gather(&start, observed.leader == KnownLeader::WithQuorum));
+        readiness.ready &= verdict.unready.is_empty();
+        readiness.serving &= verdict.not_serving.is_empty();
+        // The rules for the pod have that clause already, with the time.
+        let reasons = verdict.not_serving.into_iter().filter(|reason| reason.clause != "leader known");
+        let failing = |Reason { clause, detail }| ready::Clause { name: clause, holds: false, detail };
+        readiness.clauses.extend(reasons.map(failing));
         let changed = |value: bool| move |current: &mut bool| std::mem::replace(current, value) != value;
         if readiness.serving && !*self.serving.borrow() {
             self.supervisor.excuse_duties();
@@ -348,14 +330,10 @@ impl Health {
         readiness
     }
 
-    fn gather(&self, start: &StartState) -> Look {
+    fn gather(&self, start: &StartState, leader_known: bool) -> Look {
         let mut inner = self.inner.lock();
         let consensus = self.gate.consensus();
         let position = consensus.map_or_default(Consensus::position);
-        let leader_known = match consensus {
-            Some(consensus) => consensus.leader_has_quorum(),
-            None => start.leader_known,
-        };
         if leader_known {
             inner.leaderless_since = None;
         }

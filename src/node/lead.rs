@@ -1,14 +1,13 @@
 //! Consensus, as `membership` needs it on the leader.
 
 use futures::future::BoxFuture;
-use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::identity::{NodeId, OrdinalRange};
-use crate::limits;
 use crate::membership::{AdmitRefusal, Applicant, Change, Lead, Leading};
 use crate::mvcc::cluster::{Adding, ClusterCommand, ClusterEvent};
 use crate::mvcc::command::{Command, Outcome, Request};
+use crate::raft::fitness::Cause;
 use crate::raft::{Consensus, Gate, MembersSeen, peer_node};
 
 /// Access to consensus, once it runs.
@@ -120,8 +119,7 @@ impl Lead for Leader {
                 Change::Demote(voters) => consensus.demote_others(voters, &seen).await,
                 Change::Remove(ids) => consensus.remove_learners(ids, &seen).await,
                 Change::HandOver(to) => {
-                    let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
-                    consensus.hand_over(deadline, |id| to.contains(&id)).await;
+                    consensus.step_down(Cause::Membership, Some(to.clone())).await;
                     // If all of them refused, another member may have taken over.
                     let moved = consensus.leader().is_some_and(|leader| to.contains(&leader));
                     moved.then_some(()).ok_or(Error::Invalid("no member took over leadership in time".into()))

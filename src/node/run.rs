@@ -69,6 +69,7 @@ pub(super) struct Runner {
     pub(super) metrics: Metrics,
     pub(super) state: watch::Receiver<StartState>,
     pub(super) supervisor: Supervisor,
+    pub(super) clients: crate::raft::Clients,
     pub(super) failure: watch::Sender<Option<StartError>>,
 }
 
@@ -188,6 +189,7 @@ impl Runner {
             may_compress: self.compresses,
             audit: self.audit.clone(),
             supervisor: self.supervisor.clone(),
+            clients: self.clients.clone(),
         })
         .await?;
         let survey = self.survey.clone();

@@ -204,6 +204,11 @@ impl Base {
             metrics: metrics.clone(),
             state: membership.state.clone(),
             supervisor: supervisor.clone(),
+            clients: crate::raft::Clients {
+                dismissal: gate.dismissal().clone(),
+                started: gate.started(),
+                stay_when_slow: config.internal.serve_when_slow,
+            },
             failure,
         };
         let instance = Instance {

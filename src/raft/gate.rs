@@ -22,7 +22,6 @@ use tokio_util::sync::CancellationToken;
 use super::adapters::state_machine::wait_applied;
 use super::callers::CallerKind;
 use super::handle::Consensus;
-use super::leadership::link_watch;
 use super::machine::Machine;
 use super::machine::access::{AccessState, Authentication};
 use super::store::backup::Backup;
@@ -131,12 +130,6 @@ impl Gate {
             // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
             let gate = self.clone();
             consensus.spawn(Task::Job, async move { gate.catch_up().await });
-            // A member that starts has its own way to keep clients away.
-            let (started, member, dismissal) = (self.started(), consensus.clone(), self.dismissal().clone());
-            consensus.spawn(Task::LinkWatch, async move {
-                started.cancelled().await;
-                link_watch::run(&member, &dismissal).await;
-            });
         }
         self.inner.is_open.send_replace(true);
     }

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::adapters::stop_switch::StopSwitch;
+use super::fitness::{KnownLeader, StepDown};
 use super::lease_timers::lease_book::{LeaseBook, Tenure};
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::machine::Machine;
@@ -33,6 +34,7 @@ use super::space::room::Room;
 use super::types::{self, Raft};
 use crate::audit::Audit;
 use crate::config::Tuning;
+use crate::dismissal::{Dismissal, Severance};
 use crate::env::{Clock, Random};
 use crate::error::Error;
 use crate::identity::{Level, Membership, NodeId, Ordinal};
@@ -74,7 +76,28 @@ pub(crate) struct Parts {
     /// Gets a line for each lease that expires.
     pub(crate) audit: Option<Audit>,
     pub(crate) supervisor: Supervisor,
+    pub(crate) clients: Clients,
 }
+
+/// What the judge needs to send the clients of the ports to other members.
+#[derive(Clone, Default)]
+pub(crate) struct Clients {
+    pub(crate) dismissal: Dismissal,
+    /// Cancelled when this process has applied a read index.
+    pub(crate) started: CancellationToken,
+    /// Whether clients stay while the disk is sick, but has not hung.
+    pub(crate) stay_when_slow: bool,
+}
+
+/// What the probes of the link and of the commits have found.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Findings {
+    pub(super) severance: Option<Severance>,
+    pub(super) is_stalled: bool,
+}
+
+/// A request for a hand-over, and a channel that closes when the attempt has ended.
+pub(super) type StepDownCall = (StepDown, oneshot::Sender<()>);
 
 /// A running member. Cheap to clone.
 #[derive(Clone)]
@@ -117,6 +140,9 @@ pub(super) struct Inner {
     pub(super) next_write: AtomicU64,
     /// `Some` while this member's disk is sick.
     pub(super) sickness: watch::Sender<Option<Sickness>>,
+    pub(super) serves_when_slow: bool,
+    pub(super) findings: watch::Sender<Findings>,
+    pub(super) step_downs: mpsc::Sender<StepDownCall>,
     /// Index of the last entry whose write was answered before this member applied it, because of a dismissal.
     pub(super) answered_early: AtomicU64,
     /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
@@ -330,9 +356,18 @@ impl Consensus {
 
     /// Whether the leader is alive, and has not stated that it lacks a quorum. Only such a leader serves clients.
     pub(crate) fn leader_has_quorum(&self) -> bool {
+        self.known_leader() == KnownLeader::WithQuorum
+    }
+
+    pub(super) fn known_leader(&self) -> KnownLeader {
         let statement = &self.inner.peer_state.statement;
-        let is_lacking = |leader| leader != self.id() && statement.lacks_quorum(leader);
-        self.leader_is_alive() && !self.leader().is_some_and(is_lacking)
+        match self.leader().filter(|_| self.leader_is_alive()) {
+            None => KnownLeader::None,
+            Some(leader) if leader != self.id() && statement.lacks_quorum(leader) => {
+                KnownLeader::WithoutQuorum
+            }
+            Some(_) => KnownLeader::WithQuorum,
+        }
     }
 
     /// Notes that this member accepted a message of its leader.
@@ -480,7 +515,7 @@ impl Consensus {
     }
 
     /// Follows whether this member's disk is sick.
-    pub(crate) fn watch_sickness(&self) -> watch::Receiver<Option<Sickness>> {
+    pub(super) fn watch_sickness(&self) -> watch::Receiver<Option<Sickness>> {
         self.inner.sickness.subscribe()
     }
 

@@ -21,7 +21,7 @@ use super::entry_times::EntryTimes;
 use super::floor;
 use super::handle::{Consensus, Inner, Parts, Queues, Waiter};
 use super::housekeeping;
-use super::leadership::{disk_watch, failover, hand_over, reach, stall, timers};
+use super::leadership::{failover, fitness_watch, timers};
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::leases::lease_keeper;
 use super::linearizable::read_index;
@@ -186,6 +186,7 @@ impl Consensus {
         });
         let (queues, readers, lease_questions) =
             start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);
+        let (step_downs, step_down_calls) = mpsc::channel(limits::STEP_DOWN_REQUESTS);
         let inner = Inner {
             mine: parts.mine,
             raft,
@@ -212,6 +213,9 @@ impl Consensus {
                 simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,
             )),
             sickness: watch::Sender::new(None),
+            serves_when_slow: parts.clients.stay_when_slow,
+            findings: watch::Sender::default(),
+            step_downs,
             answered_early: 0.into(),
             lease_book: Arc::default(),
             followers: Followers::default(),
@@ -230,6 +234,7 @@ impl Consensus {
         consensus.spawn(Task::Votes, timers::watch_votes(consensus.clone(), leader_changes));
         consensus
             .spawn(Task::ReadIndex, read_index::run(consensus.clone(), readers, parts.tuning.election_max));
+        consensus.spawn(Task::Fitness, fitness_watch::run(consensus.clone(), parts.clients, step_down_calls));
         consensus.start_tasks(lease_questions, &parts.tuning);
         Ok(consensus)
     }
@@ -247,14 +252,8 @@ impl Consensus {
         self.spawn(Task::FormerPeers, housekeeping::forget_former_peers(self.clone()));
         self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
         self.spawn(Task::LeaderChanges, housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
-        self.spawn(Task::DiskWatch, disk_watch::run(self.clone()));
-        self.spawn(Task::UnfitLeader, hand_over::while_unfit(self.clone()));
         self.spawn(Task::Failover, failover::run(self.clone()));
         self.spawn(Task::Marks, mark_writer::run(self.clone()));
-        self.spawn(Task::LeaderReach, reach::watch_leader(self.clone()));
-        self.spawn(Task::LargePackets, reach::watch_large_packets(self.clone()));
-        self.spawn(Task::CutOffLeader, reach::hand_over_if_cut_off(self.clone()));
-        self.spawn(Task::StalledLeader, stall::hand_over_if_stalled(self.clone()));
         self.spawn(Task::Job, floor::run(self.clone()));
         self.spawn(Task::Level, levels::run(self.clone(), tuning.level_delay));
         self.spawn(Task::IdleRestores, restore::abandon_idle(self.clone()));

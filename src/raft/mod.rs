@@ -19,6 +19,7 @@
 //! | | `migrations` | a log from below the floor: the entry that raises it, and the writes that no member may apply again |
 //! | core | `peers` | connections and messages to peers |
 //! | | `sickness`, `severance` | whether a member's disk is sick; whether it is cut off from the leader |
+//! | | `fitness` | the judge: whether a member is ready, serves, dismisses its clients, or hands over |
 //! | | `compaction_pace` | when compaction pauses for writes |
 //! | | `callers` | which callers wait for a sick disk or a broken link |
 //! | | `space` | whether a write fits on the disk |
@@ -49,6 +50,7 @@ pub mod codec;
 mod compaction_pace;
 mod disk;
 mod entry_times;
+pub(crate) mod fitness;
 mod floor;
 pub mod gate;
 pub mod handle;
@@ -87,7 +89,7 @@ pub use disk::recovery::recovery_entries;
 pub(crate) use disk::seed;
 pub use gate::Gate;
 pub use handle::Consensus;
-pub(crate) use handle::Parts;
+pub(crate) use handle::{Clients, Parts};
 pub(crate) use machine::access;
 pub use membership::change::MembersSeen;
 pub use messages::boots::{self, Sender};

@@ -71,13 +71,7 @@ tasks! {
     Heartbeats "heartbeats" Vital;
     Elections "elections" Vital;
     Failover "failover" Vital;
-    DiskWatch "disk-watch" Vital;
-    LeaderReach "leader-reach" Vital;
-    LinkWatch "link-watch" Vital;
-    LargePackets "large-packets" Vital;
-    UnfitLeader "unfit-leader" Vital;
-    CutOffLeader "cut-off-leader" Vital;
-    StalledLeader "stalled-leader" Vital;
+    Fitness "fitness" Vital;
     LeaseExpiry "lease-expiry" Vital;
     LeaseRenewals "lease-renewals" Vital;
     LeaderChanges "leader-changes" Other;

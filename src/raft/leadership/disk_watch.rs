@@ -1,4 +1,4 @@
-//! The task that notices a sick disk. `sickness` decides.
+//! The probe that notices a sick disk. `sickness` decides.
 //!
 //! It does not rely on openraft. Its core waits in `save_vote` as long as the disk hangs; its metrics then stand still,
 //! and calls to it never return.

@@ -15,45 +15,14 @@ use crate::raft::handle::Consensus;
 use crate::raft::membership::change::caught_up;
 use crate::raft::peers::leader::wait_for_leader;
 
-/// Hands leadership to another voter whenever this member leads with a sick disk, or in quarantine.
-pub(in crate::raft) async fn while_unfit(consensus: Consensus) {
-    let (mut sickness, mut quarantined) =
-        (consensus.watch_sickness(), consensus.machine().watch_quarantined());
-    let mut wait_until = async |shuns_lead: bool| {
-        while consensus.shuns_lead() != shuns_lead {
-            // `consensus` holds both senders.
-            tokio::select! {
-                _ = sickness.changed() => {}
-                _ = quarantined.changed() => {}
-            }
-        }
-    };
-    let mine = consensus.id();
-    loop {
-        wait_until(true).await;
-        let hand_over = async {
-            while wait_for_leader(consensus.raft(), |leader| leader == Some(mine)).await {
-                let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
-                consensus.hand_over(deadline, |_| true).await;
-                // An attempt can end at once. The pause prevents a busy loop.
-                tokio::time::sleep_until(deadline).await;
-            }
-            // openraft has ended, and the member stops.
-            std::future::pending::<()>().await;
-        };
-        tokio::select! {
-            () = hand_over => {}
-            () = wait_until(false) => {}
-        }
-    }
-}
-
 impl Consensus {
     /// Hands leadership to the most caught-up voter that `may` accepts, if this member leads. Returns, at the
     /// deadline at the latest, whether this member no longer leads.
     ///
     /// After the first request to a voter, this member cannot continue to lead. So if all voters that `may`
     /// accepts refuse, it asks the rest as well.
+    ///
+    /// Only the judge and the stop call this. All other parts ask the judge, with `step_down`.
     pub async fn hand_over(&self, deadline: Instant, may: impl Fn(NodeId) -> bool) -> bool {
         let (mut refused, mut has_asked) = (BTreeSet::new(), false);
         let mut refusals = self.inner.peer_state.refusals.subscribe();

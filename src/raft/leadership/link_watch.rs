@@ -1,4 +1,4 @@
-//! The task that notices that this member is cut off from its leader. `severance` decides.
+//! The probe that notices that this member is cut off from its leader. `severance` decides.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,14 +10,14 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::dismissal::{Dismissal, Link, Severance};
+use crate::dismissal::{Link, Severance};
 use crate::identity::NodeId;
 use crate::limits;
 use crate::raft::handle::Consensus;
 use crate::raft::severance::{Check, Judge};
 
 /// Judges this member's link to and from the leader, again and again.
-pub(in crate::raft) async fn run(consensus: &Consensus, dismissal: &Dismissal) {
+pub(super) async fn run(consensus: &Consensus) {
     let mut ticks = tokio::time::interval(limits::LINK_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
@@ -32,7 +32,7 @@ pub(in crate::raft) async fn run(consensus: &Consensus, dismissal: &Dismissal) {
                     judge = Judge::default();
                     // An answer that has waited for the link would delay the verdict on the next fault.
                     consensus.inner.liveness.delays.clear();
-                    publish(dismissal, None);
+                    publish(consensus, None);
                 }
                 continue;
             }
@@ -49,7 +49,7 @@ pub(in crate::raft) async fn run(consensus: &Consensus, dismissal: &Dismissal) {
             answers.extend(voters.map(|voter| async move { (voter, consensus.spared_at(voter).await) }));
         }
         let verdict = judge.next(check);
-        publish(dismissal, verdict);
+        publish(consensus, verdict);
         catching_up = verdict
             .is_some_and(|severance| severance.link == Link::Mended)
             .then(|| catching_up.take().unwrap_or_else(|| Box::pin(consensus.barrier())));
@@ -88,13 +88,17 @@ impl Consensus {
     }
 }
 
-fn publish(dismissal: &Dismissal, verdict: Option<Severance>) {
-    match (dismissal.severance(), verdict) {
+fn publish(consensus: &Consensus, verdict: Option<Severance>) {
+    let mut before = None;
+    consensus.inner.findings.send_if_modified(|found| {
+        before = std::mem::replace(&mut found.severance, verdict);
+        before != verdict
+    });
+    match (before, verdict) {
         (None, Some(severance)) => tracing::warn!(
             "{severance}; it sends its clients to the other members. Check the network between the peer ports"
         ),
         (Some(_), None) => tracing::info!("this member accepts all calls again"),
         _ => {}
     }
-    dismissal.update(|faults| faults.severance = verdict);
 }

@@ -2,16 +2,18 @@
 //!
 //! * `timers`: heartbeats, pre-votes and elections
 //! * `failover`: the early election after the leader's process has ended
-//! * `hand_over`: the hand-over itself, also of a sick or quarantined leader
-//! * `reach`: hands over when the followers cannot reach the leader
-//! * `stall`: hands over when the leader commits nothing
+//! * `hand_over`: the hand-over itself
+//! * `reach`: notices that the followers cannot reach the leader
+//! * `stall`: notices that the leader commits nothing
 //! * `disk_watch`: notices a sick disk
 //! * `link_watch`: notices that this member is cut off from the leader
+//! * `fitness_watch`: runs these four probes, and acts on the verdict of the judge
 
-pub(super) mod disk_watch;
+mod disk_watch;
 pub(super) mod failover;
-pub(super) mod hand_over;
-pub(super) mod link_watch;
+pub(super) mod fitness_watch;
+mod hand_over;
+mod link_watch;
 pub(super) mod reach;
-pub(super) mod stall;
+mod stall;
 pub(super) mod timers;

@@ -1,10 +1,10 @@
-//! Hand-over by a leader that its followers cannot reach.
+//! The probes by which followers find that they cannot reach their leader.
 //!
 //! A leader opens the connections that carry its entries and heartbeats, so consensus works even if no
 //! follower can open a connection to the leader. Requests and reads of the followers' clients need such a
 //! connection, and would fail as long as that lasts. Therefore each follower tries to reach its leader
 //! ([`watch_leader`]), and says in its answers to heartbeats if it cannot. If a majority cannot, the leader
-//! hands over to one of them ([`hand_over_if_cut_off`]). The same holds if only small packets reach the leader, as with a
+//! hands over to one of them (`fitness`). The same holds if only small packets reach the leader, as with a
 //! wrong MTU ([`watch_large_packets`]).
 //!
 //! etcd needs no such rule: there the followers open the connections on which they hear the leader, and elect
@@ -86,30 +86,6 @@ pub(in crate::raft) async fn would_do_better(consensus: &Consensus, leader: Node
         async |id| (id == consensus.id() || consensus.inner.peers.reach_with_large(id).await).then_some(id);
     let reached = join_all(others.into_iter().map(reach)).await;
     is_majority(&voters, |id| reached.contains(&Some(id)))
-}
-
-/// Hands leadership to a follower that cannot reach this leader, once a majority cannot.
-pub(in crate::raft) async fn hand_over_if_cut_off(consensus: Consensus) {
-    let mut complaints = consensus.inner.peer_state.complaints.subscribe();
-    loop {
-        let complaining = complaints.borrow_and_update().clone();
-        let seen = consensus.members_seen().filter(|_| !complaining.is_empty());
-        if let Some(seen) = seen
-            && is_majority(&seen.configs, |id| complaining.contains(&id) && seen.answering.contains(&id))
-        {
-            tracing::warn!(
-                "a majority of the members cannot reach this leader, or only with small packets (a wrong MTU?); it hands over"
-            );
-            let deadline = Instant::now() + limits::HANDOVER_TIMEOUT;
-            consensus.hand_over(deadline, |id| complaining.contains(&id)).await;
-            // The next hand-over must wait until this one shows its effect.
-            tokio::time::sleep(limits::REACH_PAUSE).await;
-            continue;
-        }
-        if complaints.changed().await.is_err() {
-            return;
-        }
-    }
 }
 
 #[cfg(test)]

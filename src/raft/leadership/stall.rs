@@ -1,4 +1,4 @@
-//! Hand-over by a leader that hears its peers, but commits nothing (`docs/design/time.md`). Its heartbeats would keep the
+//! The probe for a leader that hears its peers, but commits nothing (`docs/design/time.md`). Its heartbeats would keep the
 //! followers from electing another one.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use openraft::LogIdOptionExt as _;
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::Instant;
 
 use crate::limits;
 use crate::raft::handle::Consensus;
@@ -43,25 +42,17 @@ fn time_on_link(first: u64, all: u64, peers: u64) -> Duration {
     Duration::from_secs(message * peers / limits::NARROW_LINK_BYTES_PER_SECOND)
 }
 
-/// Hands leadership to another voter when this member leads and stalls.
-pub(in crate::raft) async fn hand_over_if_stalled(consensus: Consensus) {
+/// Checks for a stall whenever this member leads.
+pub(super) async fn run(consensus: &Consensus) {
     let mut stall = Stall::default();
     while consensus.wait_until_leader().await {
         // The symptom is that nothing happens.
         tokio::time::sleep(INTERVAL).await;
         let waiting = consensus.waiting_entry();
         let time = stall.next(waiting);
-        if waiting.is_none_or(|(_, index, _)| time < consensus.patience_for(index)) {
-            continue;
-        }
-        tracing::warn!(
-            "this leader hears its peers, but has committed nothing for {} s; its entries may not arrive (a wrong MTU?); \
-             it hands over",
-            time.as_secs()
-        );
-        consensus.hand_over(Instant::now() + limits::HANDOVER_TIMEOUT, |_| true).await;
-        tokio::time::sleep(limits::STALL_PAUSE).await;
-        stall = Stall::default();
+        let is_stalled = waiting.is_some_and(|(_, index, _)| time >= consensus.patience_for(index));
+        let findings = &consensus.inner.findings;
+        findings.send_if_modified(|found| std::mem::replace(&mut found.is_stalled, is_stalled) != is_stalled);
     }
 }
 

@@ -167,6 +167,7 @@ impl Member {
             may_compress: setup.may_compress,
             audit: None,
             supervisor: crate::supervisor::Supervisor::default(),
+            clients: crate::raft::Clients::default(),
         };
         let consensus = Consensus::launch(parts).await.unwrap();
         let server = serve(&host, &consensus, setup.unknown_calls);

@@ -31,6 +31,11 @@ pub const STALL_TIME: Duration = Duration::from_secs(10);
 pub const NARROW_LINK_BYTES_PER_SECOND: u64 = 500_000;
 /// Minimum time between two such hand-overs of one member. So leadership does not circle if all members stall.
 pub const STALL_PAUSE: Duration = Duration::from_mins(10);
+/// Minimum time between two hand-overs of a member that is short of space. The voter with room may refuse, and a short one
+/// then takes over.
+pub const SHORTAGE_PAUSE: Duration = Duration::from_secs(30);
+/// Number of requests for a hand-over that wait for the judge: one for each part that asks.
+pub const STEP_DOWN_REQUESTS: usize = 4;
 
 /// Time for which a starting member asks its own peer address without an answer. Some networks lead no member to itself,
 /// so each of their starts takes this long.
