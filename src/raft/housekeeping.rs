@@ -1,5 +1,5 @@
 //! Periodic tasks of every member for its own log and state: snapshots, cutting the log, physical compaction,
-//! the cache of pairs, the metrics of former peers, and a record of leader changes.
+//! the cache of pairs, and the metrics of former peers.
 
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use crate::env::{heap, run_blocking};
 use crate::error::Error;
 use crate::identity::{NodeId, is_same_or_older};
 use crate::limits;
-use crate::metrics::Metrics;
 use crate::supervisor::Task;
 
 /// Time between two checks of the log's size.
@@ -403,24 +402,5 @@ pub(super) async fn forget_former_peers(consensus: Consensus) {
             !members.contains(&peer) && members.union(&removed).any(|other| is_same_or_older(peer, *other))
         });
         duty.succeeded(FORMER_PEERS_INTERVAL);
-    }
-}
-
-/// Counts and logs changes of the leader.
-pub(super) async fn watch_leader(consensus: Consensus, metrics: Metrics) {
-    let mut leader = None;
-    loop {
-        let now = consensus.leader();
-        if now != leader {
-            if now.is_some() {
-                metrics.leader_changes.inc();
-            }
-            let text = now.map_or_else(|| "none".to_owned(), |id| id.to_string());
-            tracing::info!(leader = text, "the leader changed");
-            leader = now;
-        }
-        if !consensus.wait_for_leader_change(leader).await {
-            return;
-        }
     }
 }

@@ -251,7 +251,6 @@ impl Consensus {
         self.spawn(Task::Cache, housekeeping::trim_cache(self.clone()));
         self.spawn(Task::FormerPeers, housekeeping::forget_former_peers(self.clone()));
         self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
-        self.spawn(Task::LeaderChanges, housekeeping::watch_leader(self.clone(), self.inner.metrics.clone()));
         self.spawn(Task::Failover, failover::run(self.clone()));
         self.spawn(Task::Marks, mark_writer::run(self.clone()));
         self.spawn(Task::Job, floor::run(self.clone()));

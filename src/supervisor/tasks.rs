@@ -74,7 +74,6 @@ tasks! {
     Fitness "fitness" Vital;
     LeaseExpiry "lease-expiry" Vital;
     LeaseRenewals "lease-renewals" Vital;
-    LeaderChanges "leader-changes" Other;
     Snapshots "snapshots" Duty(DUTY_PATIENCE_LONG);
     Compaction "compaction" Duty(DUTY_PATIENCE_LONG);
     Reserve "reserve" Duty(DUTY_PATIENCE_LONG);

@@ -60,7 +60,8 @@ fn is_quiet(time: Duration, longest: Duration) -> bool {
     time.checked_sub(longest).is_some_and(|time| periods(time).is_multiple_of(2))
 }
 
-/// Notes each change of this member's vote as a step of an election. Announces it, and each change of the leader.
+/// Notes each change of this member's vote as a step of an election. Announces it, and each change of the leader, which
+/// it also counts and logs.
 pub(in crate::raft) async fn watch_votes(consensus: Consensus, changes: watch::Sender<()>) {
     let (mut metrics, mut seen) = (consensus.raft().server_metrics(), (None, None));
     loop {
@@ -70,6 +71,11 @@ pub(in crate::raft) async fn watch_votes(consensus: Consensus, changes: watch::S
         };
         if now.0 != seen.0 {
             consensus.inner.liveness.last_vote.note();
+        }
+        if now.1 != seen.1 {
+            consensus.metrics().leader_changes.inc_by(now.1.is_some().into());
+            let leader = now.1.map_or_else(|| "none".to_owned(), |id| id.to_string());
+            tracing::info!(leader, "the leader changed");
         }
         if std::mem::replace(&mut seen, now) != now {
             changes.send_replace(());
