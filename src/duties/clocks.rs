@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use futures::future::join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::env::Clock;
 use crate::identity::NodeId;
 use crate::limits;
 use crate::raft::Consensus;
-use crate::supervisor::Task;
+use crate::supervisor::{Rounds, ShortDuty};
 
 /// Returns the least number of milliseconds by which a peer's clock is ahead; negative if it is behind. The peer read
 /// `theirs` between two readings of this member, so a slow link proves nothing.
@@ -20,7 +20,12 @@ fn ahead(before: u64, theirs: u64, after: u64) -> i64 {
 }
 
 /// Compares the clocks until consensus ends.
-pub(crate) async fn run(consensus: Consensus, clock: Arc<dyn Clock>) {
+pub(crate) fn start(consensus: &Consensus, clock: Arc<dyn Clock>) {
+    let run = |rounds| run(consensus.clone(), clock, rounds);
+    consensus.ticker().add(ShortDuty::Clocks, limits::CLOCK_LOOK_INTERVAL, run);
+}
+
+async fn run(consensus: Consensus, clock: Arc<dyn Clock>, rounds: Rounds) {
     let mut warned = BTreeMap::<NodeId, Instant>::new();
     loop {
         warned.retain(|_, at| at.elapsed() < limits::CLOCK_REMINDER);
@@ -45,8 +50,8 @@ pub(crate) async fn run(consensus: Consensus, clock: Arc<dyn Clock>) {
             }
         }
         consensus.metrics().changes.clock_difference.set((largest / 1_000) as i64);
-        consensus.duty(Task::Clocks).succeeded(limits::CLOCK_LOOK_INTERVAL);
-        sleep(limits::CLOCK_LOOK_INTERVAL).await;
+        rounds.duty.succeeded(limits::CLOCK_LOOK_INTERVAL);
+        rounds.wait().await;
     }
 }
 

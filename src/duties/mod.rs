@@ -38,7 +38,7 @@ mod upload_proof;
 mod uploads;
 
 #[cfg(test)]
-pub(crate) use clocks::run as compare_clocks;
+pub(crate) use clocks::start as compare_clocks;
 #[cfg(test)]
 pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
 #[cfg(test)]
@@ -91,7 +91,7 @@ pub(crate) fn start(
     }
     // Nobody reads the warning in a simulation, and further messages would change what each seed does.
     if !simulated::is_running() {
-        consensus.spawn(Task::Clocks, clocks::run(consensus.clone(), surroundings.clock));
+        clocks::start(consensus, surroundings.clock);
     }
     let Some((settings, member)) = maintenance.backups.as_ref().zip(uploads) else {
         uploads::end_reports(consensus);

@@ -2,12 +2,10 @@
 
 use std::io;
 
-use tokio_util::sync::CancellationToken;
-
 use crate::budget::Budget;
 use crate::config::Config;
 use crate::limits;
-use crate::supervisor::Duty;
+use crate::supervisor::Rounds;
 
 /// The sizes that do not change while a member runs, in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -46,16 +44,17 @@ pub(super) fn budget(settings: &Config) -> Budget {
     budget
 }
 
-/// Resizes the budget when the limit changes, until `closing`. The budget stays as it is while the limit is unknown.
+/// Resizes the budget when the limit changes. The budget stays as it is while the limit is unknown.
 /// `read` does not wait for a disk.
 pub(super) async fn follow(
     budget: Budget,
     sizes: Sizes,
     read: fn() -> io::Result<Option<u64>>,
-    duty: Duty,
-    closing: CancellationToken,
+    rounds: Rounds,
 ) {
-    while closing.run_until_cancelled(tokio::time::sleep(limits::MEMORY_LIMIT_INTERVAL)).await.is_some() {
+    let duty = &rounds.duty;
+    loop {
+        rounds.wait().await;
         // Some containers hide the limit, which is no fault.
         duty.rests(limits::MEMORY_LIMIT_INTERVAL);
         let Ok(limit) = read() else { continue };

@@ -111,7 +111,7 @@ use crate::limits;
 use crate::membership::{Journal, Operator, SizeSource};
 use crate::metrics::Metrics;
 use crate::raft::Gate;
-use crate::supervisor::{Supervisor, Task};
+use crate::supervisor::{Supervisor, Task, Ticker};
 use crate::watch::Hub;
 
 /// One run of a member, from the opening of its disk to its closing. A restart inside the process makes a new one.
@@ -124,6 +124,8 @@ struct Instance {
     config: Config,
     addresses: Addresses,
     supervisor: Supervisor,
+    /// Runs the short duties that do not need consensus.
+    ticker: Ticker,
     tasks: TaskTracker,
     /// Cancelled when new client requests are rejected.
     refusing: CancellationToken,

@@ -37,7 +37,7 @@ use crate::proto::peer::membership_server::MembershipServer;
 use crate::raft::{Gate, Service};
 use crate::storage::DataDirectory;
 use crate::storage::directory::DirectoryError;
-use crate::supervisor::{Supervisor, Task};
+use crate::supervisor::{ShortDuty, Supervisor, Task, Ticker};
 use crate::transport::phases::Phases;
 
 /// What an instance is built on. Building it cannot fail any more.
@@ -211,6 +211,7 @@ impl Base {
             },
             failure,
         };
+        let (ticker, ticking) = Ticker::new(supervisor.clone());
         let instance = Instance {
             refusing: gate.dismissal().stopping(),
             gate,
@@ -221,6 +222,7 @@ impl Base {
             config,
             addresses,
             supervisor,
+            ticker,
             tasks: TaskTracker::new(),
             closing: CancellationToken::new(),
             failed,
@@ -237,6 +239,7 @@ impl Base {
             audit,
             _etcd_peers: etcd_peers,
         };
+        instance.spawn(Task::Ticker, instance.closing.clone().run_until_cancelled_owned(ticking));
         (instance, membership, runner)
     }
 }
@@ -338,11 +341,9 @@ impl Instance {
         );
         self.spawn(Task::Events, journal_keeper.run(closing()));
         if let Some(limit) = config.internal.memory_limit {
-            let (budget, duty) = (self.hub.budget().clone(), supervisor.duty(Task::MemoryLimit));
-            self.spawn(
-                Task::MemoryLimit,
-                memory::follow(budget, memory::Sizes::of(config), limit, duty, closing()),
-            );
+            let follow =
+                |rounds| memory::follow(self.hub.budget().clone(), memory::Sizes::of(config), limit, rounds);
+            self.ticker.add(ShortDuty::MemoryLimit, limits::MEMORY_LIMIT_INTERVAL, follow);
         }
         self.spawn(Task::Publisher, closing().run_until_cancelled_owned(publisher.run()));
         if let (Some(channels), Some(kubernetes)) = (&self.channels, kubernetes.clone()) {

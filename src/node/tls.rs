@@ -14,7 +14,7 @@ use crate::env::{Env, Stream};
 use crate::error::StartError;
 use crate::limits;
 use crate::metrics::Metrics;
-use crate::supervisor::Task;
+use crate::supervisor::ShortDuty;
 use crate::transport::Refusals;
 use crate::transport::tls::{Acceptor, Connector, Material};
 
@@ -94,11 +94,8 @@ impl Secure {
     /// Reloads changed files until the instance closes.
     pub(super) fn keep(&self, node: &Instance) {
         if !self.kept.is_empty() {
-            let (tasks, duty) = (node.env.tasks.clone(), node.supervisor.duty(Task::Certificates));
-            node.spawn(
-                Task::Certificates,
-                Material::keep_all(self.kept.clone(), tasks, duty, node.closing.clone()),
-            );
+            let keep = |rounds| Material::keep_all(self.kept.clone(), node.env.tasks.clone(), rounds);
+            node.ticker.add(ShortDuty::Certificates, limits::TLS_LOOK_INTERVAL, keep);
         }
     }
 }

@@ -43,7 +43,7 @@ use crate::metrics::Metrics;
 use crate::mvcc::cluster::{Admission, ByHand, Mark};
 use crate::proto::peer::Envelope;
 use crate::storage::{self, Log};
-use crate::supervisor::{Duty, Supervisor, Task};
+use crate::supervisor::{Duty, Supervisor, Task, Ticker};
 
 /// Everything that [`Consensus::launch`] needs.
 pub(crate) struct Parts {
@@ -158,6 +158,7 @@ pub(super) struct Inner {
     pub(super) offered_timers: parking_lot::Mutex<crate::proto::disks::Timers>,
     pub(super) peers: PeerChannels,
     pub(super) supervisor: Supervisor,
+    pub(super) ticker: Ticker,
     pub(super) tasks: TaskTracker,
     pub(super) cancel: CancellationToken,
 }
@@ -230,6 +231,11 @@ impl Consensus {
     /// Returns the row in which a periodic task reports its rounds.
     pub(crate) fn duty(&self, task: Task) -> Duty {
         self.inner.supervisor.duty(task)
+    }
+
+    /// Returns the ticker whose duties end when consensus stops.
+    pub(crate) fn ticker(&self) -> &Ticker {
+        &self.inner.ticker
     }
 
     /// Returns the time in which a slow disk reads all of this member's state.

@@ -18,20 +18,20 @@ use crate::env::{heap, run_blocking};
 use crate::error::Error;
 use crate::identity::{NodeId, is_same_or_older};
 use crate::limits;
-use crate::supervisor::Task;
+use crate::supervisor::{Rounds, Task};
 
 /// Time between two checks of the log's size.
 const LOG_SIZE_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two checks for a snapshot that a caller waits for.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(20);
 /// Time between two checks of the cache of pairs.
-const CACHE_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const CACHE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks whether the key index should be copied.
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
 /// Longest time until the next attempt after a snapshot found the disk full or met damage, or the key index could not be copied.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 /// Time between two removals of the metrics of former peers.
-const FORMER_PEERS_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) const FORMER_PEERS_INTERVAL: Duration = Duration::from_secs(10);
 /// Time until the next attempt after compaction had to wait for a snapshot, or for space.
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -297,11 +297,11 @@ pub(super) async fn copy_index(consensus: Consensus) {
 }
 
 /// Fits the cache of pairs to the budget, and removes it when it is idle. Returns what the indexes free to the system.
-pub(super) async fn trim_cache(consensus: Consensus) {
-    let (duty, mut indexes) = (consensus.duty(Task::Cache), heap::Shrinking::default());
+pub(super) async fn trim_cache(consensus: Consensus, rounds: Rounds) {
+    let mut indexes = heap::Shrinking::default();
     loop {
         // No event announces that ranges have stopped, and the budget changes with every call.
-        tokio::time::sleep(CACHE_INTERVAL).await;
+        rounds.wait().await;
         let (machine, tasks) = (consensus.machine().clone(), &**consensus.snapshots().tasks());
         // These calls fail only if the member stops.
         let has_freed_much = indexes.has_freed_much(machine.figures().index_bytes);
@@ -311,7 +311,7 @@ pub(super) async fn trim_cache(consensus: Consensus) {
         if has_freed_much {
             let _ = run_blocking(tasks, heap::release_free).await;
         }
-        duty.succeeded(CACHE_INTERVAL);
+        rounds.duty.succeeded(CACHE_INTERVAL);
     }
 }
 
@@ -390,17 +390,15 @@ fn millis(since: Instant) -> f64 {
 }
 
 /// Removes the metrics of former peers. It repeats, because a late message brings them back.
-pub(super) async fn forget_former_peers(consensus: Consensus) {
-    let duty = consensus.duty(Task::FormerPeers);
-    duty.rests(FORMER_PEERS_INTERVAL);
+pub(super) async fn forget_former_peers(consensus: Consensus, rounds: Rounds) {
     loop {
-        tokio::time::sleep(FORMER_PEERS_INTERVAL).await;
+        rounds.wait().await;
         let (members, removed) = (consensus.membership().unwrap_or_default().ids(), consensus.removed());
         // A peer that is merely unknown may have joined while this member lagged.
         consensus.metrics().forget_peers(|id| {
             let peer = NodeId(id);
             !members.contains(&peer) && members.union(&removed).any(|other| is_same_or_older(peer, *other))
         });
-        duty.succeeded(FORMER_PEERS_INTERVAL);
+        rounds.duty.succeeded(FORMER_PEERS_INTERVAL);
     }
 }

@@ -43,7 +43,7 @@ use crate::error::{Error, StartError};
 use crate::limits;
 use crate::mvcc::command::{Reply, Request};
 use crate::seams::consensus;
-use crate::supervisor::Task;
+use crate::supervisor::{ShortDuty, Task, Ticker};
 
 /// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
 /// them.
@@ -187,6 +187,7 @@ impl Consensus {
         let (queues, readers, lease_questions) =
             start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);
         let (step_downs, step_down_calls) = mpsc::channel(limits::STEP_DOWN_REQUESTS);
+        let (ticker, ticking) = Ticker::new(parts.supervisor.clone());
         let inner = Inner {
             mine: parts.mine,
             raft,
@@ -227,6 +228,7 @@ impl Consensus {
             offered_timers: parking_lot::Mutex::default(),
             peers,
             supervisor: parts.supervisor,
+            ticker,
             tasks,
             cancel,
         };
@@ -236,7 +238,26 @@ impl Consensus {
             .spawn(Task::ReadIndex, read_index::run(consensus.clone(), readers, parts.tuning.election_max));
         consensus.spawn(Task::Fitness, fitness_watch::run(consensus.clone(), parts.clients, step_down_calls));
         consensus.start_tasks(lease_questions, &parts.tuning);
+        consensus.spawn(Task::Ticker, ticking);
+        consensus.add_short_duties(&parts.tuning);
         Ok(consensus)
+    }
+
+    fn add_short_duties(&self, tuning: &Tuning) {
+        let ticker = self.ticker();
+        ticker.add(ShortDuty::Cache, housekeeping::CACHE_INTERVAL, |rounds| {
+            housekeeping::trim_cache(self.clone(), rounds)
+        });
+        ticker.add(ShortDuty::FormerPeers, housekeeping::FORMER_PEERS_INTERVAL, |rounds| {
+            housekeeping::forget_former_peers(self.clone(), rounds)
+        });
+        ticker.add(ShortDuty::Marks, mark_writer::INTERVAL, |rounds| mark_writer::run(self.clone(), rounds));
+        ticker.add(ShortDuty::Level, levels::INTERVAL, |rounds| {
+            levels::run(self.clone(), tuning.level_delay, rounds)
+        });
+        ticker.add(ShortDuty::IdleRestores, limits::RESTORE_LOOK_INTERVAL, |rounds| {
+            restore::abandon_idle(self.clone(), rounds)
+        });
     }
 
     fn start_tasks(&self, lease_questions: mpsc::Receiver<PendingQuestion>, tuning: &Tuning) {
@@ -248,14 +269,9 @@ impl Consensus {
         self.spawn(Task::Snapshots, housekeeping::watch_log_size(self.clone(), tuning.clone()));
         self.spawn(Task::Compaction, housekeeping::compact(self.clone(), tuning.log_segment_bytes));
         self.spawn(Task::Reserve, super::reclaiming::keep_reserve(self.clone(), tuning.log_segment_bytes));
-        self.spawn(Task::Cache, housekeeping::trim_cache(self.clone()));
-        self.spawn(Task::FormerPeers, housekeeping::forget_former_peers(self.clone()));
         self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
         self.spawn(Task::Failover, failover::run(self.clone()));
-        self.spawn(Task::Marks, mark_writer::run(self.clone()));
         self.spawn(Task::Job, floor::run(self.clone()));
-        self.spawn(Task::Level, levels::run(self.clone(), tuning.level_delay));
-        self.spawn(Task::IdleRestores, restore::abandon_idle(self.clone()));
         self.spawn(Task::Heartbeats, timers::send_heartbeats(self.clone(), tuning.heartbeat));
         self.spawn(Task::Elections, timers::hold_elections(self.clone(), tuning.heartbeat));
     }

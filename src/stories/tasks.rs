@@ -15,8 +15,8 @@ use crate::limits;
 use crate::node::Node;
 use crate::problems::Code;
 use crate::status::{MemberStatus, Problem, Severity};
-use crate::supervisor::Task;
 use crate::supervisor::faults::Fault;
+use crate::supervisor::{ShortDuty, Supervised, Task};
 use crate::world::{MOMENT, PATIENCE, advance, apply, story};
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -27,8 +27,16 @@ fn with_upkeep(config: &mut Config) {
     config.tuning.maintenance.corrupt_check_interval = Some(MINUTE);
 }
 
+fn all_supervised() -> impl Iterator<Item = Supervised> {
+    Task::ALL
+        .iter()
+        .copied()
+        .map(Supervised::from)
+        .chain(ShortDuty::ALL.iter().copied().map(Supervised::from))
+}
+
 /// Starts a member that runs `task`, and nearly all others.
-async fn member_with(task: Task) -> (Cluster, Node) {
+async fn member_with(task: Supervised) -> (Cluster, Node) {
     let cluster = Folder::new().prepare(1, with_upkeep);
     let (host, mut config) = (&cluster.hosts[0], cluster.configs[0].clone());
     config.size_from = SizeFrom::StatefulSet;
@@ -40,15 +48,15 @@ async fn member_with(task: Task) -> (Cluster, Node) {
     config.traces = Some(Traces { collector, service: "s".into(), instance: "i".into(), per_million: 0 });
     let password = super::strangers::password_file();
     match task {
-        Task::Seed => config.seed = Some("s3://backups/none".parse().unwrap()),
-        Task::RootUser => config.root_password_file = Some(password.path().into()),
-        Task::OldReports => config.tuning.maintenance.backups = None,
+        Supervised::Task(Task::Seed) => config.seed = Some("s3://backups/none".parse().unwrap()),
+        Supervised::Task(Task::RootUser) => config.root_password_file = Some(password.path().into()),
+        Supervised::Task(Task::OldReports) => config.tuning.maintenance.backups = None,
         _ => {}
     }
     let api = Arc::new(ApiServer(Mutex::default(), 1.into()));
     let node = Box::pin(Node::start_as_pod(config, host.env(), Some(api))).await.unwrap();
     // These two have ended when the member serves.
-    if !matches!(task, Task::Seed | Task::Job) {
+    if !matches!(task, Supervised::Task(Task::Seed | Task::Job)) {
         node.ready(Instant::now() + PATIENCE).await.unwrap();
     }
     (cluster, node)
@@ -63,7 +71,7 @@ fn problems(node: &Node) -> Vec<Problem> {
     status(node).problems.into_iter().filter(|problem| problem.severity > Severity::Info).collect()
 }
 
-fn reports(node: &Node, code: Code, task: Task) -> bool {
+fn reports(node: &Node, code: Code, task: Supervised) -> bool {
     let name = format!(" {} ", task.name());
     problems(node).iter().any(|problem| code.is(problem) && problem.text.contains(&name))
 }
@@ -71,16 +79,16 @@ fn reports(node: &Node, code: Code, task: Task) -> bool {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn the_panic_of_any_task_fails_the_member_or_the_check_at_once() {
-    for &task in Task::ALL {
+    for task in all_supervised() {
         let (_cluster, node) = member_with(task).await;
         node.supervisor().faults.set([(task, Fault::Panic)]);
         let failure = timeout(Duration::from_secs(1), node.failure()).await;
         assert_eq!(failure.is_ok(), task.is_vital(), "{task:?}: {failure:?}");
         assert!(reports(&node, Code::TaskFailed, task), "{task:?}: {:?}", problems(&node));
-        if !task.is_vital() && !matches!(task, Task::Seed | Task::Job) {
+        if !task.is_vital() && !matches!(task, Supervised::Task(Task::Seed | Task::Job)) {
             node.client().put("still", "serves").await.unwrap();
         }
-        if task == Task::Size {
+        if task == Task::Size.into() {
             let scale = status(&node).scale.concat();
             assert!(scale.contains("panicked"), "the leader must not trust its last size: {scale}");
         }
@@ -91,17 +99,17 @@ async fn the_panic_of_any_task_fails_the_member_or_the_check_at_once() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_duty_that_hangs_fails_the_check_after_its_patience_until_it_continues() {
-    let (_cluster, node) = member_with(Task::Backups).await;
+    let (_cluster, node) = member_with(Task::Backups.into()).await;
     advance(MINUTE / 2).await;
     assert_eq!(problems(&node), []);
     let (rows, begin) = (status(&node).duties, Instant::now());
-    let overdue_after = |&task: &Task| {
+    let overdue_after = |task: Supervised| {
         let patience = task.patience()?;
         let row = rows.iter().find(|row| row.name == task.name()).expect("every duty has a row");
         // The status has whole seconds.
         Some((patience + Duration::from_secs(row.due_in_seconds + 2), task))
     };
-    let mut duties: Vec<_> = Task::ALL.iter().filter_map(overdue_after).collect();
+    let mut duties: Vec<_> = all_supervised().filter_map(overdue_after).collect();
     duties.sort();
     node.supervisor().faults.set(duties.iter().map(|(_, task)| (*task, Fault::Hang)));
     for (after, task) in duties {
@@ -138,7 +146,7 @@ async fn no_duty_of_a_sound_cluster_is_late() {
 async fn an_outage_does_not_count_against_a_duty() {
     let cluster = Cluster::start(3).await;
     let latest = || status(cluster.node(0)).duties.iter().map(|duty| duty.late_seconds).max().unwrap();
-    cluster.node(0).supervisor().faults.set([(Task::Cache, Fault::Hang)]);
+    cluster.node(0).supervisor().faults.set([(ShortDuty::Cache.into(), Fault::Hang)]);
     cluster.partition(0);
     advance(MINUTE / 2).await;
     assert!(latest() > 20 && !cluster.node(0).health().serving);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
 
-use super::tasks::Task;
+use super::tasks::Supervised;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -14,15 +14,15 @@ pub(crate) enum Fault {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Faults(watch::Sender<BTreeMap<Task, Fault>>);
+pub(crate) struct Faults(watch::Sender<BTreeMap<Supervised, Fault>>);
 
 impl Faults {
     /// Replaces all faults. A task that hung continues.
-    pub(crate) fn set(&self, faults: impl IntoIterator<Item = (Task, Fault)>) {
+    pub(crate) fn set(&self, faults: impl IntoIterator<Item = (Supervised, Fault)>) {
         self.0.send_replace(faults.into_iter().collect());
     }
 
-    pub(super) async fn inject<T>(&self, task: Task, mut work: BoxFuture<'_, T>) -> T {
+    pub(super) async fn inject<T>(&self, task: Supervised, mut work: BoxFuture<'_, T>) -> T {
         let mut faults = self.0.subscribe();
         loop {
             let fault = faults.borrow_and_update().get(&task).copied();

@@ -5,6 +5,7 @@
 //! * `duty`: the row in which a periodic task records its rounds
 //! * `registry`: starts the tasks, and keeps their rows and panics
 //! * `threads`: the same for threads
+//! * `ticker`: one task for many short duties
 
 mod duty;
 #[cfg(test)]
@@ -12,7 +13,11 @@ pub(crate) mod faults;
 mod registry;
 mod tasks;
 mod threads;
+mod ticker;
 
 pub(crate) use duty::Duty;
 pub(crate) use registry::{Supervisor, catch_panic};
-pub(crate) use tasks::Task;
+#[cfg(test)]
+pub(crate) use tasks::Supervised;
+pub(crate) use tasks::{ShortDuty, Task};
+pub(crate) use ticker::{Rounds, Ticker};

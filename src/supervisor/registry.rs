@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 
 use super::duty::Duty;
-use super::tasks::Task;
+use super::tasks::{Supervised, Task};
 use crate::env::simulated;
 use crate::error::shortened;
 use crate::status::{DutyStatus, FailedTask};
@@ -20,9 +20,9 @@ use crate::status::{DutyStatus, FailedTask};
 /// The supervisor of one run of a member. Clones share its state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Supervisor {
-    duties: Arc<Mutex<BTreeMap<Task, Duty>>>,
+    duties: Arc<Mutex<BTreeMap<Supervised, Duty>>>,
     /// The message of each task's first panic.
-    panics: watch::Sender<BTreeMap<Task, String>>,
+    panics: watch::Sender<BTreeMap<Supervised, String>>,
     #[cfg(test)]
     pub(crate) faults: super::faults::Faults,
 }
@@ -30,12 +30,12 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     /// Starts a task, for which `owner` waits at a stop. This is the only way to start one that outlives a call.
     pub(crate) fn spawn(&self, task: Task, owner: &TaskTracker, work: BoxFuture<'static, ()>) {
-        if task.patience().is_some() {
+        if Supervised::from(task).patience().is_some() {
             // A duty that hangs before its first report must have a row too.
             self.duty(task);
         }
         let supervisor = self.clone();
-        let work = async move { supervisor.guard(task, work).await };
+        let work = async move { supervisor.guard(task.into(), work).await };
         // The kernel accepts connections even for a suspended process.
         if matches!(task, Task::PeerPort | Task::ClientPort | Task::AdminPort) {
             owner.spawn(work);
@@ -45,13 +45,13 @@ impl Supervisor {
     }
 
     /// Runs a part of a task; `None` if it has panicked.
-    pub(super) async fn guard<T>(&self, task: Task, work: BoxFuture<'_, T>) -> Option<T> {
+    pub(super) async fn guard<T>(&self, task: Supervised, work: BoxFuture<'_, T>) -> Option<T> {
         #[cfg(test)]
         let work = self.faults.inject(task, work);
         catch_panic(work).await.map_err(|message| self.note_panic(task, message)).ok()
     }
 
-    pub(super) fn note_panic(&self, task: Task, panic: String) {
+    pub(super) fn note_panic(&self, task: Supervised, panic: String) {
         let effect = if task.is_vital() { "this member stops" } else { "restart this member" };
         tracing::error!(task = task.name(), panic, "a task has panicked, which is a bug; {effect}");
         self.panics.send_modify(|panics| {
@@ -60,8 +60,8 @@ impl Supervisor {
     }
 
     /// Returns the row of a task. The first call adds it to the status.
-    pub(crate) fn duty(&self, task: Task) -> Duty {
-        self.duties.lock().entry(task).or_default().clone()
+    pub(crate) fn duty(&self, task: impl Into<Supervised>) -> Duty {
+        self.duties.lock().entry(task.into()).or_default().clone()
     }
 
     /// Gives each duty its whole patience again, after a time in which the member did not serve.

@@ -1,7 +1,8 @@
-//! The list of a member's tasks and threads.
+//! The lists of a member's tasks and threads, and of its short duties.
 
 use std::time::Duration;
 
+use self::Kind::{Duty, Other, Vital};
 use crate::limits::{AUDIT_PATIENCE, DUTY_PATIENCE, DUTY_PATIENCE_LONG, UPLOAD_LAG_MAX};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,27 +15,35 @@ enum Kind {
     Duty(Duration),
 }
 
-/// Generates [`Task`] from rows with the name and the kind.
-macro_rules! tasks {
-    ($($task:ident $name:literal $kind:expr;)*) => {
-        /// A task or thread of a member.
+/// Generates an enum from rows with the name and the kind.
+macro_rules! list {
+    ($(#[$doc:meta])* enum $list:ident; $($variant:ident $name:literal $kind:expr;)*) => {
+        $(#[$doc])*
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub(crate) enum Task { $($task,)* }
+        pub(crate) enum $list { $($variant,)* }
 
-        impl Task {
-            pub(crate) const ALL: &[Self] = &[$(Self::$task,)*];
+        impl $list {
+            pub(crate) const ALL: &[Self] = &[$(Self::$variant,)*];
 
             fn row(self) -> (&'static str, Kind) {
-                use Kind::{Duty, Other, Vital};
                 match self {
-                    $(Self::$task => ($name, $kind),)*
+                    $(Self::$variant => ($name, $kind),)*
                 }
+            }
+        }
+
+        impl From<$list> for Supervised {
+            fn from(listed: $list) -> Self {
+                Self::$list(listed)
             }
         }
     };
 }
 
-tasks! {
+list! {
+    /// A task or thread of a member.
+    enum Task;
+
     // Threads, by the names that they give to `Tasks::drive`.
     Log "log" Vital;
     Engine "engine" Vital;
@@ -58,8 +67,6 @@ tasks! {
     Size "desired-size" Duty(DUTY_PATIENCE);
     Membership "membership" Duty(DUTY_PATIENCE_LONG);
     Survey "member-survey" Duty(DUTY_PATIENCE);
-    Certificates "certificate-reload" Duty(DUTY_PATIENCE);
-    MemoryLimit "memory-limit" Duty(DUTY_PATIENCE);
     LevelFile "level-file" Duty(DUTY_PATIENCE);
 
     // Tasks of `raft`.
@@ -78,11 +85,6 @@ tasks! {
     Compaction "compaction" Duty(DUTY_PATIENCE_LONG);
     Reserve "reserve" Duty(DUTY_PATIENCE_LONG);
     IndexCopy "index-copy" Duty(DUTY_PATIENCE_LONG);
-    Cache "cache-trim" Duty(DUTY_PATIENCE);
-    FormerPeers "former-peers" Duty(DUTY_PATIENCE);
-    Marks "marks" Duty(DUTY_PATIENCE);
-    Level "level" Duty(DUTY_PATIENCE_LONG);
-    IdleRestores "idle-restores" Duty(DUTY_PATIENCE);
 
     // Tasks of `duties`.
     Space "free-space" Duty(DUTY_PATIENCE);
@@ -95,7 +97,6 @@ tasks! {
     IndexMemory "index-memory" Duty(DUTY_PATIENCE_LONG);
     Digests "digest-check" Duty(DUTY_PATIENCE_LONG);
     Hashes "corruption-check" Duty(DUTY_PATIENCE_LONG);
-    Clocks "clock-check" Duty(DUTY_PATIENCE);
 
     // Backups.
     Backups "backups" Duty(DUTY_PATIENCE);
@@ -103,11 +104,42 @@ tasks! {
     FolderWatch "backup-changes" Duty(UPLOAD_LAG_MAX);
     OldReports "old-backup-reports" Other;
 
+    // Runs the short duties.
+    Ticker "ticker" Other;
+
     // Any task that does one job and ends, such as recording an event.
     Job "job" Other;
 }
 
-impl Task {
+list! {
+    /// A duty whose rounds are short, and never block their thread. A [`Ticker`](super::Ticker) runs it.
+    enum ShortDuty;
+
+    Certificates "certificate-reload" Duty(DUTY_PATIENCE);
+    MemoryLimit "memory-limit" Duty(DUTY_PATIENCE);
+    Cache "cache-trim" Duty(DUTY_PATIENCE);
+    FormerPeers "former-peers" Duty(DUTY_PATIENCE);
+    Marks "marks" Duty(DUTY_PATIENCE);
+    Level "level" Duty(DUTY_PATIENCE_LONG);
+    IdleRestores "idle-restores" Duty(DUTY_PATIENCE);
+    Clocks "clock-check" Duty(DUTY_PATIENCE);
+}
+
+/// What the status names if it panics or is late.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Supervised {
+    Task(Task),
+    ShortDuty(ShortDuty),
+}
+
+impl Supervised {
+    fn row(self) -> (&'static str, Kind) {
+        match self {
+            Self::Task(task) => task.row(),
+            Self::ShortDuty(duty) => duty.row(),
+        }
+    }
+
     pub(crate) fn name(self) -> &'static str {
         self.row().0
     }

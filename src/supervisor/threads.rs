@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 
 use super::registry::{Supervisor, message_of};
-use super::tasks::Task;
+use super::tasks::{Supervised, Task};
 use crate::env::{Tasks, Work};
 
 impl Supervisor {
@@ -24,7 +24,7 @@ struct SupervisedThreads {
 
 impl Tasks for SupervisedThreads {
     fn drive(&self, name: &'static str, work: Box<dyn Work>) -> BoxFuture<'static, ()> {
-        let task = Task::ALL.iter().copied().find(|task| task.name() == name);
+        let task = Task::ALL.iter().copied().find(|task| Supervised::from(*task).name() == name);
         debug_assert!(task.is_some(), "the thread {name} is not in the list of tasks");
         let (supervisor, task) = (self.supervisor.clone(), task.unwrap_or(Task::Job));
         self.tasks.drive(name, Box::new(SupervisedWork { supervisor, task, work }))
@@ -44,12 +44,12 @@ struct SupervisedWork {
 
 impl Work for SupervisedWork {
     fn wait(&mut self) -> BoxFuture<'_, bool> {
-        Box::pin(async { self.supervisor.guard(self.task, self.work.wait()).await == Some(true) })
+        Box::pin(async { self.supervisor.guard(self.task.into(), self.work.wait()).await == Some(true) })
     }
 
     fn step(&mut self) {
         if let Err(payload) = catch_unwind(AssertUnwindSafe(|| self.work.step())) {
-            self.supervisor.note_panic(self.task, message_of(&*payload));
+            self.supervisor.note_panic(self.task.into(), message_of(&*payload));
             resume_unwind(payload);
         }
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use prost::Message as _;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use super::root_keeper::{RootKeeper, present_root};
 use crate::backups;
@@ -22,7 +22,7 @@ use crate::proto::content::{Head, Item};
 use crate::raft::codec;
 use crate::raft::handle::Consensus;
 use crate::raft::store::Items;
-use crate::supervisor::Task;
+use crate::supervisor::{Rounds, Task};
 
 impl Consensus {
     /// Replaces the content, as `Gate::restore` describes.
@@ -292,14 +292,14 @@ impl Drop for Restore<'_> {
 
 /// Abandons a restore that gets no more pieces, because its member or its client is gone. Acts while this
 /// member leads.
-pub(in crate::raft) async fn abandon_idle(consensus: Consensus) {
-    let mut ticks = tokio::time::interval(limits::RESTORE_LOOK_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(in crate::raft) async fn abandon_idle(consensus: Consensus, rounds: Rounds) {
     let mut seen: Option<((u64, u64), Instant)> = None;
-    let duty = consensus.duty(Task::IdleRestores);
+    let duty = &rounds.duty;
     loop {
-        ticks.tick().await;
-        let open = consensus.machine().with_state(State::restoring).filter(|_| consensus.is_leader());
+        rounds.wait().await;
+        // This check needs no lock of the state, which a long entry holds.
+        let may_be_open = consensus.is_leader() && !consensus.machine().is_settled();
+        let open = may_be_open.then(|| consensus.machine().with_state(State::restoring)).flatten();
         let Some(open) = open else {
             seen = None;
             duty.rests(limits::RESTORE_LOOK_INTERVAL);

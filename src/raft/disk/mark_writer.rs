@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::MissedTickBehavior;
 
 use super::marks;
 use crate::identity::NodeId;
@@ -14,20 +13,18 @@ use crate::mvcc::command::{Command, Request};
 use crate::raft::codec;
 use crate::raft::handle::Consensus;
 use crate::raft::types::EntryPayload;
-use crate::supervisor::Task;
+use crate::supervisor::Rounds;
 
-/// Shortest time between two entries with marks.
-const INTERVAL: Duration = Duration::from_secs(1);
+/// Interval between two entries with marks.
+pub(in crate::raft) const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Writes marks while this member leads, and only after something else was written.
-pub(in crate::raft) async fn run(consensus: Consensus) {
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(in crate::raft) async fn run(consensus: Consensus, rounds: Rounds) {
     // The last entry with marks. It must not cause the next one.
     let mut marked = 0;
-    let duty = consensus.duty(Task::Marks);
+    let duty = &rounds.duty;
     loop {
-        ticks.tick().await;
+        rounds.wait().await;
         let applied = consensus.machine().applied().map_or(0, |id| id.index);
         if !consensus.is_leader() || applied <= marked {
             duty.rests(INTERVAL);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tokio::sync::MutexGuard;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::Instant;
 
 use crate::error::Error;
 use crate::identity::{Level, NodeId};
@@ -16,10 +16,10 @@ use crate::mvcc::command::{Command, Request};
 use crate::mvcc::conditions::{ConditionChange, HeldLevel};
 use crate::raft::handle::Consensus;
 use crate::raft::messages::peer_levels::TooOld;
-use crate::supervisor::Task;
+use crate::supervisor::Rounds;
 
 /// Time between two checks of the leader whether the level can rise.
-const INTERVAL: Duration = Duration::from_secs(1);
+pub(in crate::raft) const INTERVAL: Duration = Duration::from_secs(1);
 /// Least time between two events about the level. A member that comes and goes must not fill the event log.
 const EVENT_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum size of a reason. It leaves room for the other words of its event, so that it is read back as it was written.
@@ -105,13 +105,11 @@ impl Delay {
 
 /// Raises the level while this member leads, after all members have answered and been able to read the higher one for
 /// `length`, without a restart. Until then, an operator can take each of them back to the previous version.
-pub(in crate::raft) async fn run(consensus: Consensus, length: Duration) {
-    let mut ticks = tokio::time::interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(in crate::raft) async fn run(consensus: Consensus, length: Duration, rounds: Rounds) {
     let (mut delay, mut next_event) = (None, Instant::now());
-    let duty = consensus.duty(Task::Level);
+    let duty = &rounds.duty;
     loop {
-        ticks.tick().await;
+        rounds.wait().await;
         let (before, now) = (delay.take(), Instant::now());
         let Some(readers) = consensus.readers() else {
             duty.rests(INTERVAL);

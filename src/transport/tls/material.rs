@@ -12,7 +12,6 @@ use setstone_client::internal::tls::{
     shown_key, trust, unusable,
 };
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
 use super::expiry::Used;
 use super::{Allowed, Identity, KeyPair, Tls, TlsError, self_signed};
@@ -20,7 +19,7 @@ use crate::env::{Clock, Files, Tasks, files};
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::metrics::certificates::{InUse, Unusable};
-use crate::supervisor::Duty;
+use crate::supervisor::Rounds;
 
 /// Certificates and their rustls configurations, kept up to date. Cheap to clone; clones share the
 /// configurations.
@@ -73,21 +72,13 @@ impl Material {
         metrics.certificates.report_files(port, self.2.clone());
     }
 
-    /// Checks the files for changes until `stop` is cancelled.
-    pub async fn keep(self, tasks: Arc<dyn Tasks>, stop: CancellationToken) {
-        Self::keep_all(vec![self], tasks, Duty::default(), stop).await;
-    }
-
-    /// The same for all ports of a member.
-    pub(crate) async fn keep_all(all: Vec<Self>, tasks: Arc<dyn Tasks>, duty: Duty, stop: CancellationToken) {
+    /// Checks the files of all ports of a member for changes, in each round.
+    pub(crate) async fn keep_all(all: Vec<Self>, tasks: Arc<dyn Tasks>, rounds: Rounds) {
         loop {
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep(limits::TLS_LOOK_INTERVAL) => {}
-            }
+            rounds.wait().await;
             let all = all.clone();
             tasks.blocking(Box::new(move || all.iter().for_each(Self::reload))).await;
-            duty.succeeded(limits::TLS_LOOK_INTERVAL);
+            rounds.duty.succeeded(limits::TLS_LOOK_INTERVAL);
         }
     }
 
