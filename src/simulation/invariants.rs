@@ -10,6 +10,7 @@
 //!   entry.
 //! * A disk is lost only if the simulation damaged or replaced it.
 //! * When a change of the voters begins, a majority of the new voters is alive.
+//! * No member keeps serving while a majority of three or five voters is down.
 //! * Nothing exceeds its limit.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +21,10 @@ use crate::identity::NodeId;
 
 /// Time after which a leader may still take a silent member for alive, in milliseconds.
 pub const THERE_MILLIS: u64 = 4_000;
+
+/// Time for which a member may serve without a quorum, in milliseconds: the leader's timeout, a step of an election and the
+/// follower's timeout, each with the longest slack.
+pub const UNAWARE_MILLIS: u64 = 15_000;
 
 /// What the members reported so far.
 #[derive(Debug, Default)]
@@ -54,6 +59,8 @@ pub struct Invariants {
     now: u64,
     /// Ordinal of the member whose state is corrupted on purpose.
     spoiled: Option<u16>,
+    /// Time for which each ordinal has served since the majority went down, in milliseconds.
+    unaware: BTreeMap<u16, u64>,
     /// Number of installed snapshots.
     installed: u64,
     /// Number of changes of the voters that have begun.
@@ -95,6 +102,25 @@ impl Invariants {
     pub fn runs(&mut self, node: NodeId, millis: u64) {
         self.now = self.now.max(millis);
         self.there.insert(node.0, millis);
+    }
+
+    /// Checks a probe of a pod. `served` is the time since its last probe if it serves, and else 0. A sum of these leaves
+    /// out the time for which the process was suspended. `running` has the ordinals whose processes run.
+    pub fn probed(&mut self, ordinal: u16, served: u64, running: &BTreeSet<u16>) {
+        // The member of a replaced disk may have been removed, which makes the majority smaller.
+        let excused = self.tampered.keys().chain(&self.dismissed);
+        let there = running.iter().chain(excused).collect::<BTreeSet<_>>().len();
+        if !matches!(self.voters, 3 | 5) || 2 * there > self.voters {
+            return self.unaware.clear();
+        }
+        let time = self.unaware.entry(ordinal).or_default();
+        *time += served;
+        if *time > UNAWARE_MILLIS {
+            self.complain(format!(
+                "QUORUM: pod {ordinal} keeps serving, and only {there} of {} voters run",
+                self.voters
+            ));
+        }
     }
 
     /// Starts a new history after a majority of the disks was lost. Terms continue.

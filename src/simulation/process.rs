@@ -101,6 +101,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
                 shared.heard.borrow_mut().push(Heard::Probed(process.container, report.ready));
                 let report = summary_of(&node, &report);
                 check_limits(shared, pod, &report);
+                check_quorum(shared, ordinal, &report);
                 shared.reports.borrow_mut().insert(ordinal, report);
             }
         }
@@ -139,6 +140,13 @@ fn check_limits(shared: &Shared, pod: &Pod, report: &Report) {
     // The log may grow to the size of the snapshot, and members that lag may need as much again behind it.
     let excused = 2 * report.snapshot_bytes / shared.plan.tuning.log_segment_bytes;
     invariants.take(Seen::Holds { what: "open files", held: files, limit: OPEN_FILES + excused });
+}
+
+/// Checks that a member does not keep serving without a quorum.
+fn check_quorum(shared: &Shared, ordinal: u16, report: &Report) {
+    let running = shared.processes.borrow().keys().copied().collect();
+    let served = if report.serving { shared.plan.probe } else { 0 };
+    shared.invariants.borrow_mut().probed(ordinal, served, &running);
 }
 
 /// Checks that an undamaged disk with an identity has not become blank.

@@ -1,6 +1,6 @@
 //! Tests of the invariants, with right histories and with a single mistake in each.
 
-use setstone::simulation::invariants::{Invariants, THERE_MILLIS};
+use setstone::simulation::invariants::{Invariants, THERE_MILLIS, UNAWARE_MILLIS};
 use setstone_base::env::simulated::{EntryId, Seen};
 use setstone_base::identity::NodeId;
 
@@ -147,4 +147,24 @@ fn what_is_committed_is_on_a_majority_of_disks() {
     assert_eq!(with(1, false), Vec::<String>::new());
     assert_eq!(with(3, true), Vec::<String>::new());
     assert!(with(3, false).first().unwrap().contains("only 1 disks of 3"));
+}
+
+#[test]
+fn no_member_keeps_serving_without_a_quorum() {
+    // Each probe is the time for which pod 0 has served, and the number of pods that run.
+    let is_wrong = |mut invariants: Invariants, probes: &[(u64, u16)]| {
+        for (served, running) in probes {
+            invariants.probed(0, *served, &(0..*running).collect());
+        }
+        invariants.wrong().iter().any(|text| text.starts_with("QUORUM: "))
+    };
+    for (voters, minority) in [(3, 1), (5, 2)] {
+        let (of, long) = (|| Invariants::of(voters), UNAWARE_MILLIS);
+        assert!(is_wrong(of(), &[(long, minority), (0, minority), (1, minority)]));
+        assert!(!is_wrong(of(), &[(long, minority), (0, minority)]));
+        assert!(!is_wrong(of(), &[(long, minority), (2 * long, minority + 1), (long, minority)]));
+        let mut replaced = of();
+        replaced.tamper(voters - 1);
+        assert!(!is_wrong(replaced, &[(2 * long, minority)]));
+    }
 }

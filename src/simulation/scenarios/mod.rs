@@ -133,6 +133,11 @@ scenarios! {
     replication::a_name_leads_to_another_member(five_pods) [
         Planted(Bug::AcceptForeignMessage) => "disks of 5 have it",
     ]
+    replication::two_of_three_voters_die(three_pods) []
+    replication::three_of_five_voters_die(five_pods) [
+        Reverted(Cure::QuorumReport) => "QUORUM: ",
+    ]
+    replication::a_leader_is_cut_off_with_one_follower(five_pods) []
     replication::the_leader_vanishes_under_a_write(three_pods) [
         Reverted(Cure::SendAgain) => "UNKNOWN: sound member",
     ]

@@ -94,6 +94,41 @@ pub(super) async fn a_name_leads_to_another_member(stage: &mut Stage) -> Checked
     Ok(())
 }
 
+/// Checks that members stop serving soon, and stay so beyond the quiet period of a leader without a quorum.
+async fn stop_serving(stage: &Stage, members: &[u16]) {
+    advance(3_000).await;
+    for _ in 0..22_000 / MOMENT {
+        let serves = |member: &&u16| stage.shared.reports.borrow().get(*member).is_some_and(|it| it.serving);
+        if let Some(member) = members.iter().find(serves) {
+            return stage.shared.complain(format!("QUORUM: pod {member} keeps serving without a majority"));
+        }
+        advance(MOMENT).await;
+    }
+}
+
+pub(super) async fn two_of_three_voters_die(stage: &mut Stage) -> Checked {
+    let [leader, dead @ ..] = stage.roles::<3>().await?;
+    stage.power_off(&dead).await;
+    stop_serving(stage, &[leader]).await;
+    Ok(())
+}
+
+/// The follower that is left still hears its leader.
+pub(super) async fn three_of_five_voters_die(stage: &mut Stage) -> Checked {
+    let [leader, follower, dead @ ..] = stage.roles::<5>().await?;
+    stage.power_off(&dead).await;
+    stop_serving(stage, &[leader, follower]).await;
+    Ok(())
+}
+
+pub(super) async fn a_leader_is_cut_off_with_one_follower(stage: &mut Stage) -> Checked {
+    let [leader, follower, other, ..] = stage.roles::<5>().await?;
+    stage.inject(Fault::Partition { pods: vec![leader, follower], time: LASTING }).await;
+    stop_serving(stage, &[leader, follower]).await;
+    stage.write(other).await;
+    Ok(())
+}
+
 /// Checks that members take writes from now on, and learn the outcome of each if they `must_know`.
 async fn serve(stage: &Stage, members: [u16; 2], must_know: bool) {
     let until = stage.now() + 8_000;

@@ -12,6 +12,8 @@ pub enum Cure {
     WholeTree,
     /// A member watches its disk: a sick leader hands over, and a sick member does not campaign.
     SickDisks,
+    /// A leader tells its followers that it has no quorum, and they stop serving.
+    QuorumReport,
     /// A member sends a write again to the next leader.
     SendAgain,
     /// A late answer of a peer confirms no later read. openraft has this cure, so no patch takes it back.
