@@ -132,13 +132,19 @@ impl Cluster {
 
     /// Cuts the power of a member. The seed decides which unsynced data survives.
     pub(crate) async fn crash(&mut self, member: usize) {
+        self.kill(member).await;
+        self.hosts[member].files.crash(Crash::Seeded(dice().next()));
+    }
+
+    /// Ends the process of a member at once. All that it has written survives.
+    pub(crate) async fn kill(&mut self, member: usize) {
         self.hosts[member].unplug(true);
         self.hosts[member].files.stop_after(0);
         // The tasks share the story's runtime, so they must end by themselves. They reach no file and no peer.
         let hurry = CancellationToken::new();
         hurry.cancel();
         self.nodes[member].take().expect("the member runs").stop(&hurry).await;
-        self.hosts[member].files.crash(Crash::Seeded(dice().next()));
+        self.hosts[member].files.kill();
     }
 
     pub(crate) fn node(&self, member: usize) -> &Node {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::Cluster;
 use crate::client::{Client as _, Compact, Kv};
 use crate::env::Files as _;
+use crate::env::files::Open;
 use crate::env::simulated::noise;
 use crate::identity::IdentityFile;
 use crate::world::{PEER_PORTS, advance, apply, story, wait_for};
@@ -118,5 +119,21 @@ async fn a_snapshot_whose_answer_is_lost_is_not_sent_again() {
     assert!(sent(&cluster) - before < size + size / 4, "{}", sent(&cluster) - before);
     cluster.serves(away).await;
     Kv::put(&cluster.node(away).client(), "k", "v").await.unwrap();
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_member_that_is_killed_after_a_received_snapshot_keeps_its_state() {
+    let (mut cluster, leader, away) = start().await;
+    cluster.stop(away).await;
+    fill(&cluster, leader).await;
+    cluster.start_again(away).await;
+    assert_eq!(cluster.node(away).metrics().snapshots_received.get(), 1);
+    cluster.kill(away).await;
+    // A rebuild removes the whole directory.
+    let (files, marker) = (cluster.hosts[away].files.clone(), Path::new("/data/state/marker"));
+    files.open(marker, Open::Create).unwrap();
+    cluster.start_again(away).await;
+    assert!(files.exists(marker).unwrap(), "the state was rebuilt");
     cluster.shutdown().await;
 }

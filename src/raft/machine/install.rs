@@ -91,6 +91,8 @@ impl Machine {
         let membership = read_membership(&self.history.0)?;
         let applied = read_applied(&self.history.0, &loaded)?;
         digest::check_loaded(&*self.history.0, &loaded)?;
+        // A quiet cluster may never fill the write buffer, and a start after a kill would find half of a state.
+        self.history.0.flush()?;
         let mut state = self.write_state();
         *state = loaded;
         self.summary.update_all(&state);

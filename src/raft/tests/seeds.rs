@@ -30,6 +30,17 @@ fn item(number: i64) -> Item {
     Item { item: Some(Kind::Change(change)) }
 }
 
+/// Returns all items, each with a value of so many random bytes and zeros.
+fn items_of(random: usize, zeros: usize) -> seed::Items {
+    let value = Bytes::from([&crate::env::simulated::noise(1, random)[..], &vec![0; zeros]].concat());
+    Box::new((0..KEYS).map(item).map(move |mut item| {
+        if let Some(Kind::Change(change)) = &mut item.item {
+            change.value = value.clone();
+        }
+        Ok(item)
+    }))
+}
+
 fn founders() -> Founders {
     let members = BTreeMap::from([(NodeId(1), PeerNode::default()), (NodeId(2), PeerNode::default())]);
     Founders {
@@ -127,14 +138,16 @@ async fn after_a_crash_the_disk_holds_all_or_nothing() {
 async fn the_snapshot_and_the_state_share_the_compressed_history_that_was_written_once() {
     let files = SimulatedFiles::new(1);
     let opened = open(&files, ON_DISK);
-    load(&files, &opened, ON_DISK, Ok(item(KEYS - 1))).await.unwrap();
+    load_items(&files, &opened, ON_DISK, items_of(100_000, 400_000)).await.unwrap();
     assert!(holds_all(&opened) && opened.snapshots.is_linked());
     let pages = root().join("state/pages");
     let paths = files.list(&pages).unwrap().into_iter().map(|name| pages.join(name));
     let shared = paths.filter(|path| files.is_linked(path).unwrap());
     let shared: u64 = shared.map(|path| files.about(&path).unwrap().bytes).sum();
     let figures = opened.machine.figures();
-    assert!((figures.stored_bytes..figures.history_bytes / 3).contains(&shared), "{shared}: {figures:?}");
+    // The first commit moves the pages of a small last file.
+    let least = figures.stored_bytes - crate::limits::Threshold::PageFileBytes.get() as u64;
+    assert!((least..figures.history_bytes / 3).contains(&shared), "{shared}: {figures:?}");
     assert!(!files.exists(&root().join("seed.tmp")).unwrap());
     assert!(opened.machine.with_state(|state| state.area() == State::new().area() && state.restored() == 0));
 }
@@ -145,14 +158,7 @@ async fn a_large_state_takes_the_key_index_and_reads_no_history() {
     let files = SimulatedFiles::new(1);
     let opened = open(&files, ON_DISK);
     // Together above the 64 MiB from which the index is copied.
-    let value = Bytes::from([&crate::env::simulated::noise(1, 1_700_000)[..], &vec![0; 400_000]].concat());
-    let large = move |mut item: Item| {
-        if let Some(Kind::Change(change)) = &mut item.item {
-            change.value = value.clone();
-        }
-        Ok(item)
-    };
-    load_items(&files, &opened, ON_DISK, Box::new((0..KEYS).map(item).map(large))).await.unwrap();
+    load_items(&files, &opened, ON_DISK, items_of(1_700_000, 400_000)).await.unwrap();
     assert!(holds_all(&opened));
     assert_eq!(opened.machine.with_state(|state| state.uncopied().changes), 0);
     assert!(!opened.machine.is_index_copy_due(When::Stopping));
