@@ -262,6 +262,11 @@ impl File for RealFile {
     fn length(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
     }
+
+    fn allocated(&self) -> io::Result<u64> {
+        // The unit of `st_blocks` is the same on every file system (`inode(7)`).
+        Ok(self.0.metadata()?.blocks() * 512)
+    }
 }
 
 impl Files for RealFiles {

@@ -309,6 +309,10 @@ impl File for SimulatedFile {
     fn length(&self) -> io::Result<u64> {
         self.reading(|data| data.length)
     }
+
+    fn allocated(&self) -> io::Result<u64> {
+        self.reading(|data| data.reserved)
+    }
 }
 
 #[derive(Debug)]

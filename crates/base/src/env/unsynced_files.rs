@@ -46,6 +46,10 @@ impl File for UnsyncedFile {
     fn length(&self) -> io::Result<u64> {
         self.0.length()
     }
+
+    fn allocated(&self) -> io::Result<u64> {
+        self.0.allocated()
+    }
 }
 
 impl Files for UnsyncedFiles {

@@ -45,6 +45,10 @@ pub trait File: Debug + Send + Sync {
     fn write_back(&self, _offset: u64, _length: u64) {}
     /// Returns the length in bytes.
     fn length(&self) -> io::Result<u64>;
+    /// Returns the bytes that the file occupies on the volume. A file with holes occupies less than its length.
+    fn allocated(&self) -> io::Result<u64> {
+        self.length()
+    }
 }
 
 /// Reads a whole file that another program writes, such as a TLS key.

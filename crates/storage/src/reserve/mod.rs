@@ -137,6 +137,10 @@ impl Reserve {
         let path = self.0.root.join(RESERVE_FILE);
         if self.0.files.exists(&path)? {
             let file = self.0.files.open(&path, Open::Write)?;
+            // Tools such as `rsync -S` copy it as a hole, which would free nothing.
+            if file.allocated()? < file.length()? {
+                file.set_length(0)?;
+            }
             self.0.length.store(file.length()?, Ordering::Relaxed);
             self.0.size.store(self.length(), Ordering::Relaxed);
             *self.0.file.lock() = Some(file);

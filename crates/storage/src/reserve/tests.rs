@@ -108,3 +108,15 @@ fn the_next_process_uses_the_file_and_removes_it_if_the_setting_is_off() {
     reserve.resize(MIB).unwrap();
     assert_eq!((files.list(Path::new("/")).unwrap(), reserve.is_drawn()), (vec!["one".to_owned()], false));
 }
+
+#[test]
+fn a_file_that_was_copied_as_a_hole_is_allocated_again() {
+    let files = SimulatedFiles::new(1);
+    files.open(&Path::new("/").join(RESERVE_FILE), Open::Create).unwrap().set_length(MIB).unwrap();
+    let reserve = Reserve::new(Arc::new(files.clone()), Path::new("/"));
+    reserve.resume().unwrap();
+    reserve.enable();
+    reserve.resize(MIB).unwrap();
+    files.set_free(0);
+    write(&*reserve.files(), "/one", 100_000).unwrap();
+}
