@@ -199,9 +199,9 @@ impl Engine for DividedEngine {
         Ok(())
     }
 
+    /// Each commit has flushed the small state. Another flush could write what its reads have left, without room for that.
     fn flush(&self) -> Result<()> {
-        self.records.flush()?;
-        self.small.flush()
+        self.records.flush()
     }
 
     fn size_on_disk(&self) -> Result<u64> {

@@ -112,13 +112,12 @@ fn open_state_on(
     // The engine of a simulation writes through `files`, and needs no room in advance.
     let reserve = reserve.filter(|_| !crate::env::simulated::is_virtual());
     let small = small_files(directory);
-    let open = || {
-        DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, open_small(&**files, &small)?)
-    };
-    let engine = match reserve {
-        Some(reserve) => reserve.with_room(super::sled::room_to_open(&small), open)??,
-        None => open()?,
-    };
+    if let Some(reserve) = reserve {
+        // Nothing else of the member writes yet, so the room stays free.
+        reserve.with_room(super::sled::room_to_open(&small), || ())?;
+    }
+    let small = open_small(&**files, &small)?;
+    let engine = DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small)?;
     let engine = Box::new(engine.with_reserve(reserve.cloned()));
     let engine = Arc::new(WriteBehind::new(engine, Threshold::EngineWriteBytes.get(), tasks));
     Ok(OpenedState { engine, clean, complete })

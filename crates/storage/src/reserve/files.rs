@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::{Reserve, WhenEmpty};
 use crate::env::files::{About, File, Files, Lock, Open, Space};
+use crate::env::workers;
 
 #[derive(Clone, Debug)]
 pub(super) struct RepeatingFiles {
@@ -24,8 +25,11 @@ impl RepeatingFiles {
         &*self.reserve.0.files
     }
 
-    fn repeat<T>(&self, bytes: u64, change: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        self.reserve.repeat(bytes, self.when_empty, change)
+    fn repeat<T>(&self, bytes: u64, mut change: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.reserve.repeat(bytes, self.when_empty, || {
+            let _shared = workers::read(&self.reserve.0.changes);
+            change()
+        })
     }
 }
 

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -79,6 +79,8 @@ struct Shared {
     size: AtomicU64,
     /// Held while free space is promised to a writer that cannot repeat, so that the file does not take it back.
     promise: Mutex<()>,
+    /// Shared by all changes through this reserve. A promise of the last free space holds it alone.
+    changes: RwLock<()>,
     is_enabled: AtomicBool,
     is_drawn: AtomicBool,
     drawn: Notify,
@@ -124,6 +126,7 @@ impl Reserve {
             length: AtomicU64::new(0),
             size: AtomicU64::new(0),
             promise: Mutex::default(),
+            changes: RwLock::default(),
             is_enabled: AtomicBool::new(false),
             is_drawn: AtomicBool::new(false),
             drawn: Notify::new(),
@@ -208,12 +211,18 @@ impl Reserve {
             || self.0.promise.try_lock().is_some_and(|_promise| self.try_out(&*self.files(), bytes).is_ok())
     }
 
-    /// Runs `job` when `bytes` are free. Takes them from the reserve, or waits for them.
+    /// Runs `job` when `bytes` are free. Takes them from the reserve, or waits for them. If little else is free, all other
+    /// changes wait for `job`, so it must make none through this reserve.
     pub fn with_room<T>(&self, bytes: u64, job: impl FnOnce() -> T) -> io::Result<T> {
         let _promise = self.0.promise.lock();
-        if check_spare_room(&*self.0.files, &self.0.root, bytes).is_err() {
-            self.try_out(&*self.waiting_files(), bytes)?;
+        if check_spare_room(&*self.0.files, &self.0.root, bytes).is_ok() {
+            return Ok(job());
         }
+        // Other changes go on between the attempts, because they may free the space.
+        let _alone = self.repeat(bytes, WhenEmpty::Wait, || {
+            let alone = self.0.changes.write();
+            self.try_out(&*self.0.files, bytes).map(|()| alone)
+        })?;
         Ok(job())
     }
 

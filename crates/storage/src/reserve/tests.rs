@@ -91,6 +91,21 @@ fn a_writer_that_cannot_repeat_finds_its_room_free() {
 }
 
 #[test]
+fn no_other_write_takes_the_room_of_a_writer_that_cannot_repeat() {
+    let (files, reserve) = on_full_volume(MIB);
+    let (log, (written, is_written)) = (reserve.files(), std::sync::mpsc::channel());
+    let job = || {
+        let other = std::thread::spawn(move || written.send(write(&*log, "/log", 300_000)));
+        // The result never comes in time, however fast the machine is.
+        assert!(is_written.recv_timeout(Duration::from_millis(100)).is_err());
+        write(&files, "/sled", 300_000).unwrap();
+        other
+    };
+    reserve.with_room(300_000, job).unwrap().join().unwrap().unwrap();
+    is_written.recv().unwrap().unwrap();
+}
+
+#[test]
 fn a_new_reserve_and_a_copy_leave_the_last_free_space() {
     let (files, reserve) = on_full_volume(0);
     files.set_free(limits::SPARE_BYTES + MIB);
