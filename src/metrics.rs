@@ -206,7 +206,7 @@ pub struct Metrics {
     pub state_rebuild_seconds: Gauge<f64, std::sync::atomic::AtomicU64>,
     /// `setstone_disk_free_bytes`: free space on the data volume with the reserve file, in bytes; 0 if the check is disabled.
     pub disk_free_bytes: Gauge,
-    /// `setstone_disk_needed_bytes`: free space below which this member refuses writes, in bytes; 0 if it does not check.
+    /// `setstone_disk_needed_bytes`: free space below which this member is short, in bytes; 0 if it does not check.
     pub(crate) disk_needed_bytes: Gauge,
     /// `setstone_reserve_file_bytes`: length of the reserve file, in bytes.
     pub(crate) reserve_file_bytes: Gauge,

@@ -21,10 +21,15 @@ impl Volume {
 
     /// Mounts a file system of this type.
     pub fn of_kind(kind: &str, mebibytes: usize) -> Self {
+        Self::with_options(kind, &format!("size={mebibytes}m"))
+    }
+
+    /// Mounts a file system of this type with these options.
+    pub fn with_options(kind: &str, options: &str) -> Self {
         let mount = tempfile::tempdir().unwrap();
-        let script = r#"mount -t "$3" -o "size=$2m" none "$1" && echo mounted && exec cat"#;
+        let script = r#"mount -t "$3" -o "$2" none "$1" && echo mounted && exec cat"#;
         let mut unshare = Command::new("unshare");
-        unshare.args(["-m", "sh", "-c", script, "sh"]).arg(mount.path()).args([&mebibytes.to_string(), kind]);
+        unshare.args(["-m", "sh", "-c", script, "sh"]).arg(mount.path()).args([options, kind]);
         let mut holder = Process::start_with(&mut unshare, |unshare| unshare.stdin(Stdio::piped()));
         block_on(holder.until("the mount, which needs root", |holder| holder.stdout() == "mounted\n"));
         Self { holder, mount }

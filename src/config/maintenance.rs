@@ -12,8 +12,8 @@ pub struct Maintenance {
     /// `--quota-backend-bytes`. 0 selects etcd's default of 2 GiB. A negative value disables the quota.
     pub quota_bytes: i64,
     /// Free space on the volume to reserve, in bytes, in addition to the needs of the log and one copy of
-    /// the store. On a small volume, at most an eighth of its size is reserved. Below it, the member refuses
-    /// writes that grow the store until there is space again. 0 disables the check.
+    /// the store. On a small volume, at most an eighth of its size is reserved. Below it, the member is short.
+    /// Writes that grow the store are refused while no majority has room. 0 disables the check.
     pub disk_reserve_bytes: u64,
     /// Automatic compaction by the leader. `None` disables it.
     pub auto_compaction: Option<AutoCompaction>,

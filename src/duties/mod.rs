@@ -1,7 +1,7 @@
 //! Periodic background tasks of a member. Most of them act on the leader only. The module uses the handle of
 //! `raft`, the values of `mvcc` and the configuration. It does not depend on the API or on membership.
 //!
-//! * `space`: monitors the volume, and refuses writes that grow the store before it is full; on every member
+//! * `volume`: where duties keep their files
 //! * `scrub`: finds damage to the state early, and starts its repair; on every member
 //! * `compactor`: automatic compaction
 //! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
@@ -32,10 +32,10 @@ mod quota;
 mod quota_plan;
 mod role_notes;
 mod scrub;
-mod space;
 mod tenure;
 mod upload_proof;
 mod uploads;
+mod volume;
 
 #[cfg(test)]
 pub(crate) use clocks::start as compare_clocks;
@@ -43,8 +43,8 @@ pub(crate) use clocks::start as compare_clocks;
 pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
 #[cfg(test)]
 pub(crate) use memory::run as free_memory;
-pub(crate) use space::Volume;
 pub(crate) use uploads::{Surroundings, Uploading};
+pub(crate) use volume::Volume;
 
 use crate::backups::folder::Folder;
 use crate::config::{HistoryMemory, Maintenance, Tuning};
@@ -62,10 +62,6 @@ pub(crate) fn start(
     surroundings: Surroundings,
 ) -> Option<Uploading> {
     let maintenance = &tuning.maintenance;
-    if maintenance.disk_reserve_bytes > 0 {
-        let (reserve, segment) = (maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
-        consensus.spawn(Task::Space, space::monitor(consensus.clone(), reserve, segment));
-    }
     consensus.spawn(Task::Scrub, scrub::run(consensus.clone(), volume.clone()));
     if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
         consensus.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));

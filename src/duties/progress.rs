@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use tokio::time::{Instant, sleep};
 
-use super::space::Volume;
+use super::volume::Volume;
 use crate::env::run_blocking;
 use crate::limits;
 use crate::proto::disks::Timers;

@@ -255,7 +255,7 @@ async fn defragment(consensus: Consensus, quota: Quota) {
             continue;
         }
         // Repeated attempts must not take the last space from the log.
-        if retry.is_some_and(|at| Instant::now() < at || consensus.room().is_low()) {
+        if retry.is_some_and(|at| Instant::now() < at || consensus.free_space().is_short()) {
             continue;
         }
         duty.begins_step(consensus.slowest_pass());

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::space::Volume;
+use super::volume::Volume;
 use crate::env::run_blocking;
 use crate::limits;
 use crate::mvcc::State;

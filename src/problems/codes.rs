@@ -45,6 +45,8 @@ codes! {
         "if another member is sound, wait for the repair; otherwise see docs/operating.md, \"Repair\"";
     DataNotOnVolume "data_not_on_volume" Critical Member
         "save a backup, then put --data-dir below the claim's mount (docs/reference/kubernetes.md, \"Data outside the claim\")";
+    VolumeShort "volume_short" Critical Member
+        "enlarge its volume, or free space or inodes on it (docs/operating.md, \"A full volume\")";
     NoSpace "no_space" Critical Cluster
         "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster

@@ -112,6 +112,7 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
     let single = [
         (Code::StorageFailed, failure),
         (Code::DataNotOnVolume, unused_claim(status)),
+        (Code::VolumeShort, status.disk.shortage.clone()),
         (Code::DiskSick, status.disk.sick.clone()),
         (Code::MemoryShort, lack_of_memory(status)),
         (Code::StandbyFull, lack_of_quota(status)),

@@ -39,6 +39,7 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("duty_overdue", json!({ "duties": [{ "lateSeconds": 10, "patienceSeconds": 9 }] })),
         ("", json!({ "serving": false, "duties": [{ "lateSeconds": 10 }] })),
         ("storage_failed", json!({ "consensus": { "failure": "", "lastIndex": 3 } })),
+        ("volume_short", json!({ "disk": { "shortage": "" } })),
         ("disk_sick", json!({ "disk": { "sick": "" } })),
         ("", json!({ "memory": { "indexBytes": 9, "indexRoomBytes": 9 } })),
         ("memory_short", json!({ "memory": { "indexBytes": 10, "indexRoomBytes": 9 } })),

@@ -154,7 +154,8 @@ pub(crate) struct HandOver {
     pub(crate) to: BTreeSet<NodeId>,
 }
 
-const FULL_VOLUME: &str = "the volume is full, and no reserve is left; make room on it, or enlarge it";
+const FULL_VOLUME: &str =
+    "the volume is full or has no inodes, and no reserve is left; make room on it, or enlarge it";
 const NO_QUORUM: &str = "the leader that this member hears has no majority";
 
 /// Returns the verdict on a member.

@@ -30,6 +30,7 @@ use super::proposals::forward::{Followers, Forwarded};
 use super::proposals::proposer::{BytesWaiting, Proposals};
 use super::sickness::Sickness;
 use super::snapshot;
+use super::space::free_space::FreeSpace;
 use super::space::room::Room;
 use super::types::{self, Raft};
 use crate::audit::Audit;
@@ -151,7 +152,8 @@ pub(super) struct Inner {
     pub(super) random: Arc<dyn Random>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,
-    pub(super) room: Arc<Room>,
+    pub(super) room: Room,
+    pub(super) free_space: Arc<FreeSpace>,
     /// One permit for each client that may fetch a snapshot at the same time.
     pub(super) backups: Arc<Semaphore>,
     /// The timers of this member's duties, for new members.
@@ -214,14 +216,19 @@ impl Consensus {
         &self.inner.snapshots
     }
 
-    /// The free space of this member.
+    /// The free space of this member, and the voters that are short of it.
+    pub(crate) fn free_space(&self) -> &FreeSpace {
+        &self.inner.free_space
+    }
+
+    /// The room below the quota.
     pub(crate) fn room(&self) -> &Room {
         &self.inner.room
     }
 
     /// The space that this member owns on its volume.
     pub(crate) fn reserve(&self) -> &crate::storage::Reserve {
-        &self.inner.room.reserve
+        &self.inner.free_space.reserve
     }
 
     pub(super) fn followers(&self) -> &Followers {

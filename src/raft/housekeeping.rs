@@ -107,7 +107,7 @@ impl Consensus {
     /// snapshots, because entries can be large.
     ///
     /// A leader also keeps what a peer lacks while that makes progress. Otherwise a peer that receives one snapshot while the leader makes the next
-    /// would need that one too, and so on. For a learner, `duties::space` sets the bound. A voter is served better by a
+    /// would need that one too, and so on. For a learner, `volume` sets the bound. A voter is served better by a
     /// snapshot once the log has twice its size, beyond what its last transfer made it miss. On a volume that is not watched,
     /// twice the size is the bound for all peers.
     pub(super) fn last_needless_entry(&self, tuning: &Tuning) -> Option<u64> {
@@ -119,7 +119,7 @@ impl Consensus {
         let most = tuning.log_bytes_before_snapshot.max(self.snapshots().worth_of_log());
         let old = newest.checked_sub(tuning.log_entries_kept).max(log.excess(newest, most));
         let bound = most.max(self.snapshots().bytes()).saturating_mul(2);
-        let is_watched = self.inner.room.for_copies().is_watched;
+        let is_watched = self.free_space().plan().watched.is_some();
         let needless = |peer: Lacking| {
             // A peer that keeps pace lacks what is on its way to it, however small the snapshots are.
             let bound = bound.max(if peer.answers { limits::PEER_STREAM_WINDOW.into() } else { 0 });
@@ -280,7 +280,9 @@ pub(super) async fn copy_index(consensus: Consensus) {
         }
         duty.begins_step(consensus.slowest_pass());
         let copied = machine
-            .copy_index_slowly(&**consensus.snapshots().tasks(), || consensus.room().has_surplus())
+            .copy_index_slowly(&**consensus.snapshots().tasks(), || {
+                consensus.free_space().plan().has_surplus()
+            })
             .await;
         machine.resume_compaction();
         match copied {
@@ -316,10 +318,9 @@ pub(super) async fn trim_cache(consensus: Consensus, rounds: Rounds) {
 }
 
 /// Removes compacted records and replaced contents from the engine in bounded steps. Writes can run between two
-/// steps, and earn pauses. `segment` is the size of one file of the log.
-pub(super) async fn compact(consensus: Consensus, segment: u64) {
+/// steps, and earn pauses.
+pub(super) async fn compact(consensus: Consensus, mut rounds: CompactionRounds) {
     let (duty, mut is_blocked) = (consensus.duty(Task::Compaction), false);
-    let mut rounds = CompactionRounds::new(segment);
     let mut ticks = tokio::time::interval(COMPACTION_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -332,6 +333,9 @@ pub(super) async fn compact(consensus: Consensus, segment: u64) {
         let (target, mut has_time) = (consensus.machine().figures().compacted, true);
         loop {
             if !rounds.prepare_step(&consensus).await {
+                if !is_blocked {
+                    tracing::warn!("compaction waits for free space on the volume");
+                }
                 break;
             }
             consensus.machine().wait_idle().await;

@@ -35,6 +35,9 @@ use super::peers::peer_state::{PeerState, RoundTrips};
 use super::peers::route::Route;
 use super::proposals::forward::{self, Followers};
 use super::proposals::proposer::{self, BytesWaiting};
+use super::reclaiming::CompactionRounds;
+use super::space::free_space::FreeSpace;
+use super::space::plan::Settings;
 use super::space::room::Room;
 use super::types::Raft;
 use crate::config::Tuning;
@@ -117,18 +120,18 @@ fn start_queues(
     parts: &Parts,
     liveness: &Arc<Liveness>,
     peers: &PeerChannels,
-    room: &Arc<Room>,
+    space: &Arc<FreeSpace>,
     times: (EntryTimes, RoundTrips),
     tasks: &TaskTracker,
     cancel: &CancellationToken,
 ) -> (Queues, mpsc::Receiver<Waiter>, mpsc::Receiver<PendingQuestion>) {
-    let raft = &liveness.raft;
     let (proposals, proposals_queue) = proposer::queue();
     let (reads, reads_queue) = mpsc::channel(limits::WAITING_READS);
     let (questions, questions_queue) = mpsc::channel(limits::LEASE_QUESTIONS);
 
-    let (full, machine, of) = (room.clone(), parts.machine.clone(), raft.clone());
-    let space = (room.clone(), move || full.is_full(&machine, &of));
+    let (free, machine, of) = (space.clone(), parts.machine.clone(), liveness.clone());
+    let space =
+        (space.clone(), move || free.stops_writes(&of) || proposer::alarm_refuses(&machine, &of.raft));
     let proposing =
         proposer::run(liveness.clone(), proposals_queue, space, parts.metrics.clone(), times, cancel.clone());
     parts.supervisor.spawn(Task::Proposer, tasks, proposing.boxed());
@@ -136,7 +139,7 @@ fn start_queues(
     let [forwards, forwarded_questions] = [Lane::Data, Lane::Heartbeat].map(|lane| {
         let (forwards, queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
         let owner = (parts.supervisor.clone(), tasks.clone());
-        let forwarding = forward::run((peers.clone(), lane), queue, room.clone(), owner, cancel.clone());
+        let forwarding = forward::run((peers.clone(), lane), queue, owner, cancel.clone());
         parts.supervisor.spawn(Task::Forwarder, tasks, forwarding.boxed());
         forwards
     });
@@ -169,8 +172,7 @@ impl Consensus {
             parts.metrics.clone(),
         );
         parts.machine.bind_metrics(parts.metrics.clone());
-        let room =
-            Arc::new(Room::new(parts.tuning.maintenance.quota(), parts.snapshots.files().reserve().clone()));
+        let free_space = Arc::new(FreeSpace::new(parts.snapshots.files().reserve().clone()));
         let times = (times, peer_state.round_trips.clone());
         let liveness = Arc::new(Liveness {
             mine: parts.mine.node,
@@ -185,7 +187,7 @@ impl Consensus {
             last_yield: LastContact::default(),
         });
         let (queues, readers, lease_questions) =
-            start_queues(&parts, &liveness, &peers, &room, times, &tasks, &cancel);
+            start_queues(&parts, &liveness, &peers, &free_space, times, &tasks, &cancel);
         let (step_downs, step_down_calls) = mpsc::channel(limits::STEP_DOWN_REQUESTS);
         let (ticker, ticking) = Ticker::new(parts.supervisor.clone());
         let inner = Inner {
@@ -223,7 +225,8 @@ impl Consensus {
             random: parts.random,
             clock: parts.clock,
             metrics: parts.metrics.clone(),
-            room,
+            room: Room::new(parts.tuning.maintenance.quota()),
+            free_space,
             backups: Arc::new(Semaphore::new(limits::SNAPSHOT_CLIENTS)),
             offered_timers: parking_lot::Mutex::default(),
             peers,
@@ -267,8 +270,13 @@ impl Consensus {
             self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()),
         );
         self.spawn(Task::Snapshots, housekeeping::watch_log_size(self.clone(), tuning.clone()));
-        self.spawn(Task::Compaction, housekeeping::compact(self.clone(), tuning.log_segment_bytes));
-        self.spawn(Task::Reserve, super::reclaiming::keep_reserve(self.clone(), tuning.log_segment_bytes));
+        let (margin, segment) = (tuning.maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
+        let (steps, requests) = mpsc::channel(1);
+        self.spawn(
+            Task::Compaction,
+            housekeeping::compact(self.clone(), CompactionRounds::new(segment, steps)),
+        );
+        self.spawn(Task::Space, super::volume::run(self.clone(), Settings { margin, segment }, requests));
         self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
         self.spawn(Task::Failover, failover::run(self.clone()));
         self.spawn(Task::Job, floor::run(self.clone()));

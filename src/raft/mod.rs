@@ -22,7 +22,7 @@
 //! | | `fitness` | the judge: whether a member is ready, serves, dismisses its clients, or hands over |
 //! | | `compaction_pace` | when compaction pauses for writes |
 //! | | `callers` | which callers wait for a sick disk or a broken link |
-//! | | `space` | whether a write fits on the disk |
+//! | | `space` | whether a write fits on the volume, and below the quota |
 //! | | `proposals` | forwarding and group commit |
 //! | | `lease_timers` | when leases expire |
 //! | | `handle` | [`Consensus`]: a running member, its state and accessors |
@@ -33,7 +33,8 @@
 //! | | `leases` | grants, renewals and expiry |
 //! | | `backups` | backups and restores |
 //! | | `maintenance` | a client's requests for a hash or a defragmentation |
-//! | | `reclaiming` | the reserve, and the rounds that give space back |
+//! | | `reclaiming` | the steps and rounds that give space back |
+//! | | `volume` | the task that owns the volume |
 //! | | `housekeeping` | periodic tasks for the log and the state |
 //! | | `membership` | changes of the members and of the level |
 //! | | `leadership` | elections and hand-overs |
@@ -78,6 +79,7 @@ pub mod store;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod types;
+mod volume;
 mod writes;
 
 pub(crate) use crate::seams::consensus::founding_level;
@@ -96,7 +98,6 @@ pub use messages::boots::{self, Sender};
 pub(crate) use migrations::cut_old_writes;
 pub use peers::connections::{Dial, Lane};
 pub use service::Service;
-pub(crate) use space::room::{Need, RoomForCopies, Spare};
 pub(crate) use store::{backup, partial};
 pub use types::{PeerNode, peer_node};
 

@@ -104,8 +104,10 @@ pub struct Store {
     met_damage: AtomicBool,
     /// Number of attempts that have found the disk full, or met damage.
     failures: AtomicU64,
-    /// Whether a transfer to this member was refused since the newest snapshot, because it found the disk full.
-    wants_room: AtomicBool,
+    /// Last entry of the snapshot whose transfer to this member has found the disk full, until another transfer begins.
+    refused: Mutex<Option<u64>>,
+    /// Number of snapshots that have become the newest one.
+    generation: AtomicU64,
     /// Whether the file of the newest snapshot is damaged.
     is_damaged: AtomicBool,
     /// Whether the engine and the volume can share files, as far as this process knows.
@@ -143,7 +145,8 @@ impl Store {
             lacks_room: AtomicBool::new(false),
             met_damage: AtomicBool::new(false),
             failures: AtomicU64::new(0),
-            wants_room: AtomicBool::new(false),
+            refused: Mutex::default(),
+            generation: AtomicU64::new(0),
             is_damaged: AtomicBool::new(false),
             can_link: AtomicBool::new(false),
             holds,
@@ -253,9 +256,14 @@ impl Store {
         self.failures.load(Ordering::Acquire)
     }
 
-    /// Whether a transfer to this member waits for free space.
-    pub(crate) fn wants_room(&self) -> bool {
-        self.wants_room.load(Ordering::Relaxed)
+    /// Returns the last entry of a peer's snapshot for which the volume had no room, if no transfer has begun since.
+    pub(crate) fn refused_index(&self) -> Option<u64> {
+        *self.refused.lock()
+    }
+
+    /// Returns a number that changes with the newest snapshot, also if the next one ends with the same entry.
+    pub(super) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Relaxed)
     }
 
     /// Whether the newest snapshot is damaged, and another one must replace it.
@@ -288,12 +296,13 @@ impl Store {
     }
 
     async fn begin(&self, id: &str, length: u64) -> io::Result<Arrival> {
-        let (snapshots, id) = (self.snapshots.clone(), id.to_owned());
+        let (snapshots, id, index) = (self.snapshots.clone(), id.to_owned(), name::index(id));
         let begun =
             run_blocking(&*self.tasks, move || snapshots.receive_as(name::form(&id), &id, length)).await?;
         let is_full =
             matches!(&begun, Err(SnapshotError::Io { source, .. }) if storage::reserve::is_full(source));
-        if !self.wants_room.swap(is_full, Ordering::Relaxed) && is_full {
+        let before = std::mem::replace(&mut *self.refused.lock(), index.filter(|_| is_full));
+        if is_full && before.is_none() {
             tracing::error!(
                 length,
                 "the volume has no room for the leader's snapshot; this member lags until there is"
@@ -376,10 +385,10 @@ impl Store {
         let snapshot = Snapshot { meta, snapshot: SnapshotFile(Some(file)) };
         *self.newest.lock() = Some((snapshot.clone(), lengths));
         self.is_damaged.store(false, Ordering::Relaxed);
-        self.wants_room.store(false, Ordering::Relaxed);
         self.metrics.snapshot_bytes.set(lengths.all as i64);
         self.holds.set_replaced(replaced);
         self.remove_unheld_now()?;
+        self.generation.fetch_add(1, Ordering::Relaxed);
         Ok(snapshot)
     }
 }

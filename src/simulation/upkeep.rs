@@ -1,5 +1,5 @@
-//! Tests, after all other checks, of the maintenance that members do on their own: automatic compaction, the
-//! NOSPACE alarm for a volume that fills up, which clears itself, and the CORRUPT alarm for a store that
+//! Tests, after all other checks, of the maintenance that members do on their own: automatic compaction, writes
+//! while a majority has room, the NOSPACE alarm while none has, which clears itself, and the CORRUPT alarm for a store that
 //! differs from the rest.
 //!
 //! In some plans volumes also fill up while the clients call. [`super::upkeep_check`] then checks what no
@@ -89,20 +89,32 @@ async fn compaction(caller: &Caller, shared: &Shared, serving: &[u16], newest: i
     shared.count("stores compacted by themselves");
 }
 
-/// Fills a volume. Every member must refuse writes and serve reads, and accept writes again once there is room: after
-/// another program has made it, and after a compaction of deleted keys.
+/// Fills the volumes of a minority of the voters, and writes must succeed. With one more, every member must refuse writes
+/// and serve reads, and accept writes again once there is room: after another program has made it, and after a compaction
+/// of deleted keys.
 async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
-    let Some(full) = serving.get(shared.plan.seed as usize % serving.len().max(1)).copied() else { return };
+    let short = blocking_voters(caller, shared, serving).await;
+    let Some((&full, minority)) = short.split_last() else { return };
+    let treat = |treatment: fn(u16) -> Treatment| short.iter().for_each(|pod| shared.treat(treatment(*pod)));
     write_ballast(caller, shared, full).await;
-    shared.treat(Treatment::Fill(full));
+    if !minority.is_empty() {
+        minority.iter().for_each(|pod| shared.treat(Treatment::Fill(*pod)));
+        // They measure, ask the other voters, and would raise the alarm.
+        tokio::time::sleep(shared.ground.stretched(3 * limits::DISK_LOOK_INTERVAL)).await;
+        let with_room: Vec<u16> = serving.iter().copied().filter(|pod| !minority.contains(pod)).collect();
+        all_members_write(caller, shared, &with_room, "while a majority has room").await;
+        shared.count("short minorities beside which writes went on");
+    }
+    // The minority may have made room by cutting its logs.
+    treat(Treatment::Fill);
     all_members_refuse_writes(caller, shared, serving, full).await;
-    shared.treat(Treatment::Room(full));
+    treat(Treatment::Room);
     all_members_write(caller, shared, serving, "since there is room again").await;
     shared.count("volumes that filled, and had room again");
     if shared.plan.has_reserve_file() {
-        // The member refills its reserve at its next look.
+        // The members refill their reserves at their next look.
         tokio::time::sleep(2 * limits::DISK_LOOK_INTERVAL).await;
-        shared.treat(Treatment::Exhaust(full));
+        treat(Treatment::Exhaust);
         // A member may end the alarm at once, by cutting its log.
         let refusals = all_members_refuse_writes(caller, shared, serving, full);
         if tokio::time::timeout(5 * limits::DISK_LOOK_INTERVAL, refusals).await.is_ok() {
@@ -113,9 +125,26 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
             () = all_members_write(caller, shared, serving, "since the ballast was deleted and compacted") => {}
             never = note_shrinking(shared, full) => match never {},
         }
-        shared.treat(Treatment::Room(full));
+        treat(Treatment::Room);
         shared.count("full volumes that a compaction has freed");
     }
+}
+
+/// Returns the fewest voters without which the serving ones are no majority. The seed chooses them.
+async fn blocking_voters(caller: &Caller, shared: &Shared, serving: &[u16]) -> Vec<u16> {
+    let Some(asked) = serving.first() else { return Vec::new() };
+    shared.waiting_for.replace(format!("the list of members from member {asked}"));
+    let list = async || caller.member(usize::from(*asked))?.members().await;
+    let members = loop {
+        match list().await {
+            Ok(answer) => break answer.value,
+            Err(_) => tokio::time::sleep(AGAIN).await,
+        }
+    };
+    let voters: Vec<u16> = members.iter().filter(|one| !one.is_learner).map(|one| one.id.ordinal()).collect();
+    let up: Vec<u16> = serving.iter().copied().filter(|pod| voters.contains(pod)).collect();
+    let first = shared.plan.seed as usize % up.len().max(1);
+    up.iter().copied().cycle().skip(first).take(up.len().saturating_sub(voters.len() / 2)).collect()
 }
 
 /// Writes values that take more than the member needs free without them: its floor, and a copy of its store.

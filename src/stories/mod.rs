@@ -33,6 +33,7 @@ mod removals;
 mod reserve;
 mod restarts;
 mod restores;
+mod short_volumes;
 mod space;
 mod stateful_sets;
 mod strangers;

@@ -17,8 +17,7 @@ use crate::config::{AutoCompaction, Data};
 use crate::env::Files as _;
 use crate::env::simulated::noise;
 use crate::limits::{
-    DISK_ALARM_OF_SILENT, DISK_CUT_INTERVAL, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_RESERVE_BYTES,
-    DISK_SHORT_PATIENCE, ELECTION_MAX, SPARE_BYTES,
+    DISK_CUT_INTERVAL, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_SHORT_PATIENCE, SPARE_BYTES,
 };
 use crate::world::{MOMENT, advance, apply, assert_took, story, wait_for};
 
@@ -90,26 +89,6 @@ async fn before_the_volume_is_full_writes_are_refused_and_they_go_on_by_themselv
     cluster.stop(0).await;
     cluster.start_again(0).await;
     assert_eq!(cluster.node(0).client().get_prefix("").await.unwrap().len(), written);
-    cluster.shutdown().await;
-}
-
-#[apply(story!)]
-#[ignore = "slow"]
-async fn the_leader_disarms_the_alarm_of_a_full_member_that_never_returns() {
-    let mut cluster = Cluster::start(3).await;
-    let leader = cluster.leader().await;
-    let (store, full) = (cluster.node(leader).client(), (leader + 1) % 3);
-    let alarm = alarm_of(cluster.node(full)).await;
-    cluster.hosts[full].files.set_free(DISK_RESERVE_BYTES);
-    alarms_become(&store, &[alarm], DISK_LOOK_INTERVAL).await;
-
-    let begin = Instant::now();
-    cluster.crash(full).await;
-    advance(DISK_ALARM_OF_SILENT.saturating_sub(begin.elapsed())).await;
-    assert_eq!(Kv::put(&store, "k", "v").await, NO_SPACE);
-    // The member counts as silent after a timeout. One check notices that, and a later one that the time is over.
-    alarms_become(&store, &[], ELECTION_MAX + 2 * DISK_LOOK_INTERVAL).await;
-    Kv::put(&store, "k", "v").await.unwrap();
     cluster.shutdown().await;
 }
 

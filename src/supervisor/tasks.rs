@@ -83,11 +83,10 @@ list! {
     LeaseRenewals "lease-renewals" Vital;
     Snapshots "snapshots" Duty(DUTY_PATIENCE_LONG);
     Compaction "compaction" Duty(DUTY_PATIENCE_LONG);
-    Reserve "reserve" Duty(DUTY_PATIENCE_LONG);
+    Space "free-space" Duty(DUTY_PATIENCE_LONG);
     IndexCopy "index-copy" Duty(DUTY_PATIENCE_LONG);
 
     // Tasks of `duties`.
-    Space "free-space" Duty(DUTY_PATIENCE);
     Scrub "scrub" Duty(DUTY_PATIENCE_LONG);
     Timers "timers" Duty(DUTY_PATIENCE_LONG);
     AutoCompaction "auto-compaction" Duty(DUTY_PATIENCE);

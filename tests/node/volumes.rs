@@ -58,6 +58,22 @@ async fn a_volume_that_reports_no_size_is_not_full() {
 
 #[tokio::test]
 #[ignore = "slow: needs root"]
+async fn a_lack_of_inodes_is_named_and_a_volume_that_reports_none_has_no_limit() {
+    let unlimited = Volume::with_options("tmpfs", "size=256m,nr_inodes=0");
+    assert_eq!(RealFiles.space(&unlimited.root()).unwrap().free_inodes, u64::MAX);
+    let volume = Volume::with_options("tmpfs", "size=256m,nr_inodes=200");
+    let mut member = start_on(&volume, &[]).await;
+    Kv::put(&member.remote(), "k", "v").await.unwrap();
+    while RealFiles.space(&volume.root()).unwrap().free_inodes > 10 {
+        tempfile::NamedTempFile::new_in(volume.root()).unwrap().keep().unwrap();
+    }
+    member.until("the problem", |member| member.http("/status").body.contains("short of free inodes")).await;
+    assert!(no_space(&Kv::put(&member.remote(), "k", "v").await.unwrap_err()));
+    assert_eq!(member.terminate().await, 0);
+}
+
+#[tokio::test]
+#[ignore = "slow: needs root"]
 async fn a_full_volume_is_told_and_left_alone() {
     let volume = Volume::new(48);
     // The volume is new: the member waits, says for what, and continues once there is space.
@@ -125,7 +141,7 @@ fn sled_gets_the_room_to_open_many_keys_and_delete_them_on_a_full_volume() {
     }
     engine.close().unwrap();
     directory.reserve().enable();
-    directory.reserve().resize(100 << 20).unwrap();
+    directory.reserve().resize(100 << 20, 0).unwrap();
 
     volume.fill(usize::MAX);
     let engine = open();

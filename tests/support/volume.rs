@@ -90,7 +90,7 @@ impl Files for Volume {
         Ok(Box::new(VolumeFile(file, self.clone(), watched)))
     }
     fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { total: self.total.load(Ordering::Relaxed), free: self.free() })
+        Ok(Space { total: self.total.load(Ordering::Relaxed), free: self.free(), ..Space::UNKNOWN })
     }
     fn about(&self, path: &Path) -> io::Result<About> {
         RealFiles.about(path)

@@ -412,9 +412,12 @@ pub const DISK_NEAR_BYTES: u64 = 2 << 30;
 /// Time for one check of the free space. If the volume does not answer in this time, its free space counts as
 /// unknown.
 pub const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for which a member must be unreachable before the leader clears its alarm about a full volume. It is
-/// longer than a restart.
-pub const DISK_ALARM_OF_SILENT: Duration = Duration::from_mins(1);
+/// Free inodes below which a member is short. A round makes a few files and directories, and tmpfs takes an inode for
+/// each link of a snapshot, of which a store at the default quota has about 32.
+pub const DISK_INODES: u64 = 64;
+/// Bytes of pages that the engine may write anew for the steps of compaction that it has buffered: a page for each of the
+/// 8,000 deletions in a batch and an eighth.
+pub const BUFFERED_REWRITE_BYTES: u64 = 36 << 20;
 /// Minimum time between two snapshots in a single file that are made only to truncate the log when space is low.
 pub const DISK_CUT_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum age of the store size that is compared with the quota. Determining the size costs a few system

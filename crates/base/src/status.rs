@@ -319,6 +319,8 @@ parts! {
         pub snapshot_bytes: u64,
         /// 0 if the volume is not checked.
         pub free_bytes: i64,
+        /// What the volume is short of.
+        pub shortage: Option<String>,
         pub sick: Option<String>,
         /// Whether the state is known to be damaged, and not repaired.
         pub damaged: bool,

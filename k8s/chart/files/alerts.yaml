@@ -137,7 +137,7 @@ groups:
           summary: The pod {{ $labels.ordinal }} has another disk than an hour ago.
           description: Its volume was lost, damaged or restored from an older copy, or the pod left and came back. The member has its data again.
       - alert: SetstoneVolumeNearlyFull
-        # Members refuse writes when less is free than they need. Both are 0 if a member does not check its volume.
+        # A member is short when less is free than it needs. Both are 0 if a member does not check its volume.
         expr: |
           setstone_disk_free_bytes < 1.5 * setstone_disk_needed_bytes
         for: 5m
@@ -145,7 +145,7 @@ groups:
           severity: warning
         annotations:
           summary: The volume of {{ $labels.instance }} has {{ $value | humanize1024 }}B left.
-          description: Before it is full, all members refuse writes that grow the store. Enlarge the volume, or compact and delete.
+          description: When it is full, the member stops following. Writes are refused if no majority has room. Enlarge the volume, or compact and delete.
       - alert: SetstoneQuotaNearlyUsed
         expr: |
           etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8

@@ -218,6 +218,7 @@ impl Health {
 
     fn disk_status(&self) -> status::DiskStatus {
         let (disk, used) = (self.disk.disk(), self.gate.disk_use());
+        let plan = self.gate.consensus().map_or_default(|consensus| consensus.free_space().plan());
         status::DiskStatus {
             is: if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
             lost: matches!(disk.what, What::Lost { .. }),
@@ -228,10 +229,8 @@ impl Health {
             state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.machine().file_bytes()),
             log_bytes: used.log,
             snapshot_bytes: used.snapshots,
-            free_bytes: self
-                .gate
-                .consensus()
-                .map_or(0, |consensus| consensus.metrics().disk_free_bytes.get()),
+            free_bytes: plan.watched.map_or(0, |(free, _)| i64::try_from(free).unwrap_or(i64::MAX)),
+            shortage: plan.shortage.map(|shortage| shortage.to_string()),
             sick: self.gate.sick_disk(),
             damaged: self.disk.metrics.damage.damaged.get() != 0,
         }

@@ -39,7 +39,7 @@ impl Consensus {
             self.inner.room.check_quota(head.bytes)?;
         }
         // How far values shrink shows only with the pieces.
-        self.inner.room.check_restore(if self.compresses() { 0 } else { head.bytes }).await?;
+        self.check_restore(if self.compresses() { 0 } else { head.bytes }).await?;
         let root = RootKeeper::new(mode, &head, self.machine().with_state(present_root));
         let head = Head { auth_enabled: head.auth_enabled || root.keeps(), ..head };
         let mut restore = Restore::begin(self, by, mode, &head, root).await?;
@@ -52,6 +52,11 @@ impl Consensus {
                 None => return restore.end(&head).await,
             }
         }
+    }
+
+    /// Refuses a content of `bytes` that is too large for this member's volume. No content exceeds the quota.
+    async fn check_restore(&self, bytes: u64) -> Result<(), Error> {
+        self.free_space().check_restore(bytes.min(self.inner.room.quota.unwrap_or(u64::MAX))).await
     }
 
     /// Ends the following of another store, as `Gate::open_for_writes` describes.
@@ -174,7 +179,7 @@ impl<'a> Restore<'a> {
             items: Vec::new(),
             bytes: 0,
             total: 0,
-            room: consensus.inner.room.for_copies().restorable,
+            room: consensus.free_space().plan().restorable,
             pieces: 0,
             digest: 0,
             root,
@@ -212,18 +217,18 @@ impl<'a> Restore<'a> {
     }
 
     async fn send(&mut self) -> Result<(), Error> {
-        let room = &self.consensus.inner.room;
-        self.room = self.room.max(room.for_copies().restorable);
+        let space = self.consensus.free_space();
+        self.room = self.room.max(space.plan().restorable);
         let staged = self.consensus.machine().with_state(State::staged_stored_bytes);
         let stored = staged + self.bytes as u64;
         if stored > self.room && self.consensus.compresses() {
-            room.check_restore(stored).await?;
+            self.consensus.check_restore(stored).await?;
         }
         let items = std::mem::take(&mut self.items);
         let command = RestoreCommand::Piece { id: self.id, number: self.pieces, items };
         let mut first_refusal = None;
         loop {
-            room.check_piece(self.bytes as u64, staged).await?;
+            space.check_piece(self.bytes as u64, staged).await?;
             // The user was checked, and is checked again at the end.
             let Err(error) = self.consensus.propose_restore(&Principal::member(), &command).await else {
                 break;

@@ -83,6 +83,7 @@ impl Consensus {
             delay_micros: delay.unwrap_or_default().as_micros() as u64,
             lasting_delay_micros: Some(lasting.unwrap_or_default().as_micros() as u64),
             is_able: delay.is_some() && is_led && !self.shuns_lead() && self.log().failed().is_none(),
+            is_short: self.free_space().is_short(),
         }
     }
 
@@ -94,10 +95,11 @@ impl Consensus {
     }
 
     /// Returns `None` if the member does not answer in time, or runs a version that does not know the call.
-    async fn ask_condition(&self, member: NodeId) -> Option<ConditionResponse> {
+    pub(in crate::raft) async fn ask_condition(&self, member: NodeId) -> Option<ConditionResponse> {
         let (channel, envelope) = self.inner.peers.channel_in(member, Lane::Heartbeat).ok()?;
         let (mut client, limit) = (DisksClient::new(channel), self.inner.liveness.election_max);
-        let request = with_deadline(ConditionRequest { envelope: Some(envelope) }, limit);
+        let request = ConditionRequest { envelope: Some(envelope), is_short: self.free_space().is_short() };
+        let request = with_deadline(request, limit);
         Some(tokio::time::timeout(limit, client.condition(request)).await.ok()?.ok()?.into_inner())
     }
 

@@ -6,7 +6,6 @@
 //! it takes no more requests, and answers those that it has proposed.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
@@ -23,13 +22,11 @@ use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
 use crate::metrics::PeerTraffic;
-use crate::mvcc::command::Refusal;
 use crate::proto::peer;
 use crate::proto::peer::{ForwardRequest, ForwardResponse, ForwardedReply, ForwardedRequest};
 use crate::raft::messages::wire::{self, Proposed};
 use crate::raft::peers::commits::ToldCommits;
 use crate::raft::peers::connections::{Lane, PeerChannels};
-use crate::raft::space::room::{Growth, Room};
 use crate::raft::store::LeaseQuestion;
 use crate::supervisor::{Supervisor, Task};
 
@@ -40,26 +37,22 @@ const MESSAGES_IN_FLIGHT: usize = 16;
 #[derive(Clone, Debug)]
 pub(crate) enum LeaderRequest {
     /// A `setstone.log.v1.Request`.
-    Propose(Bytes, Growth),
+    Propose(Bytes),
     /// A question that the keeper of the leases answers from its memory.
     Lease(LeaseQuestion),
 }
 
 impl LeaderRequest {
-    fn grows(&self) -> bool {
-        matches!(self, Self::Propose(_, Growth::Grows))
-    }
-
     fn bytes(&self) -> usize {
         match self {
-            Self::Propose(request, _) => request.len(),
+            Self::Propose(request) => request.len(),
             Self::Lease(_) => limits::LEASE_QUESTION_BYTES,
         }
     }
 
     fn numbered(&self, number: u64) -> ForwardedRequest {
         match self {
-            Self::Propose(request, _) => ForwardedRequest { number, request: request.clone(), lease: None },
+            Self::Propose(request) => ForwardedRequest { number, request: request.clone(), lease: None },
             Self::Lease(LeaseQuestion { id, renew }) => {
                 let lease = peer::LeaseQuestion { id: *id, renew: *renew };
                 ForwardedRequest { number, request: Bytes::new(), lease: Some(lease) }
@@ -141,7 +134,6 @@ impl FollowerStream {
 pub(crate) async fn run(
     (peers, lane): (PeerChannels, Lane),
     mut queue: mpsc::Receiver<Forwarded>,
-    room: Arc<Room>,
     (supervisor, tasks): (Supervisor, TaskTracker),
     cancel: CancellationToken,
 ) {
@@ -164,7 +156,7 @@ pub(crate) async fn run(
         let (link, requests) = mpsc::channel(limits::BATCH_REQUESTS);
         // The channel is new, so it has room for one request.
         let _ = link.try_send(pending);
-        let serving = serve((peers.clone(), lane), leader, requests, room.clone(), cancel.clone());
+        let serving = serve((peers.clone(), lane), leader, requests, cancel.clone());
         supervisor.spawn(Task::Forwarder, &tasks, Box::pin(serving));
         current = Some((leader, link));
     }
@@ -193,7 +185,6 @@ async fn serve(
     (peers, lane): (PeerChannels, Lane),
     leader: NodeId,
     mut requests: mpsc::Receiver<PendingForward>,
-    room: Arc<Room>,
     cancel: CancellationToken,
 ) {
     let link = tokio::select! {
@@ -202,7 +193,7 @@ async fn serve(
     };
     if let Some(link) = link {
         tokio::select! {
-            () = link.run(&mut requests, &room) => {}
+            () = link.run(&mut requests) => {}
             () = cancel.cancelled() => {}
         }
     }
@@ -247,7 +238,7 @@ async fn open(peers: &PeerChannels, lane: Lane, leader: NodeId) -> Option<Leader
 }
 
 impl LeaderStream {
-    async fn run(mut self, requests: &mut mpsc::Receiver<PendingForward>, room: &Room) {
+    async fn run(mut self, requests: &mut mpsc::Receiver<PendingForward>) {
         let mut waiting = Vec::new();
         while self.outgoing.is_some() || !self.unanswered.is_empty() {
             let outgoing = self.outgoing.clone();
@@ -255,12 +246,7 @@ impl LeaderStream {
             // until its answers are read.
             tokio::select! {
                 permit = next_permit(outgoing, requests, &mut waiting) => match permit {
-                    Some(permit) => {
-                        if room.is_low() {
-                            refuse_growth(&mut waiting);
-                        }
-                        self.send(permit, &mut waiting);
-                    }
+                    Some(permit) => self.send(permit, &mut waiting),
                     None => self.outgoing = None,
                 },
                 answer = self.answers.next() => {
@@ -341,14 +327,6 @@ async fn next_permit(
 fn proposed_of(reply: Option<crate::proto::peer::Reply>) -> Proposed {
     let reply = reply.ok_or_else(|| Error::OutcomeUnknown("the leader's answer is empty".into()))?;
     wire::proposed_from_wire(reply)?.ok_or(Error::NoLeader)
-}
-
-/// Refuses the waiting requests that make the store grow, because this member's volume is nearly full. An
-/// alarm may wait behind them.
-fn refuse_growth(waiting: &mut Vec<PendingForward>) {
-    for refused in waiting.extract_if(.., |waiting| waiting.request.grows()) {
-        refused.reply.answer(Err(Refusal::NoSpace.into()));
-    }
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use tokio::sync::mpsc::error::{SendError, TrySendError};
 use tokio::sync::{mpsc, oneshot};
@@ -22,12 +23,14 @@ use crate::metrics::Metrics;
 use crate::mvcc::command::{Refusal, Rejection};
 use crate::raft::codec;
 use crate::raft::entry_times::{EntryTimes, WriteTimes};
+use crate::raft::machine::Machine;
 use crate::raft::messages::wire::{Applied, Proposed};
 use crate::raft::peers::liveness::Liveness;
 use crate::raft::peers::peer_state::RoundTrips;
 use crate::raft::sickness::is_overdue;
-use crate::raft::space::room::{Growth, Room};
-use crate::raft::types::{Callback, ClientWriteResult};
+use crate::raft::space::free_space::FreeSpace;
+use crate::raft::space::room::Growth;
+use crate::raft::types::{Callback, ClientWriteResult, Raft};
 
 /// Length of the queue for alarms. Each member raises one at a time.
 const ALARMS_WAITING: usize = 64;
@@ -191,6 +194,18 @@ impl Queue {
     }
 }
 
+/// Returns whether an alarm would make all members refuse requests that grow the store, when they already take space in the
+/// logs.
+pub(crate) fn alarm_refuses(machine: &Machine, raft: &Raft) -> bool {
+    // Until this member has applied an entry of the current term, the alarm in its state may have been disarmed already.
+    let is_recent = || {
+        let term = raft.metrics().borrow_watched().current_term;
+        machine.applied().is_some_and(|applied| applied.leader_id.term == term)
+    };
+    // A standby takes portions in spite of the alarm.
+    machine.is_full() && !machine.follows() && is_recent()
+}
+
 /// Returns the request if it should still be proposed. Drops it if its caller has given up, as many have
 /// after a long time without a quorum. Refuses it if it would make a full store grow.
 fn accept(pending: Pending, is_full: &impl Fn() -> bool) -> Option<Pending> {
@@ -209,7 +224,7 @@ fn accept(pending: Pending, is_full: &impl Fn() -> bool) -> Option<Pending> {
 pub(crate) async fn run(
     liveness: Arc<Liveness>,
     mut queue: Queue,
-    (room, is_full): (Arc<Room>, impl Fn() -> bool),
+    (space, is_full): (Arc<FreeSpace>, impl Fn() -> bool),
     metrics: Metrics,
     (times, round_trips): (EntryTimes, RoundTrips),
     cancel: CancellationToken,
@@ -245,7 +260,7 @@ pub(crate) async fn run(
         let requests: Vec<Bytes> = batch.iter().map(|pending| pending.request.clone()).collect();
         let data = codec::encode_batch(&requests);
         let raw_bytes: usize = batch.iter().map(|pending| pending.held.bytes).sum();
-        let checked = while_leading(&liveness, room.propose(raw_bytes.max(data.encoded.len()) as u64));
+        let checked = while_leading(&liveness, space.propose(raw_bytes.max(data.encoded.len()) as u64));
         if cancel.run_until_cancelled(checked).await == Some(false) {
             answer_all(batch, &Error::NoLeader);
             continue;

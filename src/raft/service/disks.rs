@@ -1,5 +1,5 @@
-//! The gRPC service `Disks`, by which a member that suspects its disk asks how those of the others are doing. A member
-//! with a new disk asks for their timers.
+//! The gRPC service `Disks`, by which a member that suspects its disk, or is short of room, asks how the others are
+//! doing. A member with a new disk asks for their timers.
 
 use tonic::{Request, Response, Status};
 
@@ -24,7 +24,12 @@ impl Disks for Service {
         request: Request<ConditionRequest>,
     ) -> Result<Response<ConditionResponse>, Status> {
         let (speaker, message) = split_request(request);
-        Ok(Response::new(self.admit(&speaker, message.envelope.as_ref())?.condition()))
+        let consensus = self.admit(&speaker, message.envelope.as_ref())?;
+        let caller = NodeId(message.envelope.map_or(0, |envelope| envelope.from));
+        // Twice the longest time between two reports.
+        let lifetime = 2 * (limits::DISK_LOOK_INTERVAL + consensus.inner.liveness.election_max);
+        consensus.free_space().note_report(caller, message.is_short, lifetime);
+        Ok(Response::new(consensus.condition()))
     }
 
     async fn read_timers(&self, request: Request<TimersRequest>) -> Result<Response<Timers>, Status> {

@@ -1,7 +1,11 @@
-//! Whether a write fits on the disk.
+//! Whether a write fits.
 //!
-//! * `room`: free space for requests that make the store grow
+//! * `plan`: the rules for the volume. Pure
+//! * `free_space`: the present plan, for writes, copies and compaction
 //! * `headroom`: the writes that wait for a compaction near the quota
+//! * `room`: the room below the quota
 
+pub(super) mod free_space;
 pub(super) mod headroom;
+pub(super) mod plan;
 pub(super) mod room;

@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use super::harness::*;
 use crate::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};
+use crate::raft::Consensus;
 use crate::raft::compaction_pace::PAUSE;
-use crate::raft::{Consensus, RoomForCopies};
 
 /// A pass over the history of [`filled`] has 100 steps, and may pause after eight.
 const PAUSES: u32 = 12;
@@ -15,7 +15,7 @@ const HISTORY_BYTES: i64 = 6_400 * 1_500;
 
 /// Returns a cluster whose 6,400 changes have a record each.
 async fn filled(members: u16, quota_bytes: i64) -> Cluster {
-    let mut setup = Setup::default();
+    let mut setup = Setup::default().watching_volumes();
     setup.tuning.maintenance.quota_bytes = quota_bytes;
     let cluster = Cluster::with(members, setup).await;
     for _ in 0..64 {
@@ -114,11 +114,13 @@ async fn a_member_that_is_short_of_room_or_damaged_does_not_pause() {
         let cluster = filled(1, if trouble == "quota" { HISTORY_BYTES * 11 / 10 } else { -1 }).await;
         let consensus = &cluster.members[0].consensus;
         match trouble {
-            "volume" => consensus.room().set_for_copies(RoomForCopies::default()),
+            // Room for writes, but not for a restore.
+            "volume" => cluster.members[0].files.set_free(HISTORY_BYTES as u64 * 3 / 2),
             "memory" => consensus.room().headroom.set_index_limit(Some(u64::MAX)),
             "damage" => assert!(!consensus.machine().set_damaged(true)),
             _ => {}
         }
+        consensus.free_space().next_plan().await;
         let begin = begin_pass(consensus, false).await;
         end_of_pass(consensus).await;
         assert_took(begin, Duration::ZERO..=PAUSE);

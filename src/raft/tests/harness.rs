@@ -79,10 +79,19 @@ pub struct Setup {
     pub may_compress: bool,
 }
 
+impl Setup {
+    /// Makes the members watch the free space of their volumes.
+    pub(crate) fn watching_volumes(mut self) -> Self {
+        self.tuning.maintenance.disk_reserve_bytes = 1 << 20;
+        self
+    }
+}
+
 impl Default for Setup {
     fn default() -> Self {
-        let tuning =
+        let mut tuning =
             Tuning { log_bytes_before_snapshot: 1 << 40, log_segment_bytes: 64 << 10, ..Tuning::default() };
+        tuning.maintenance.disk_reserve_bytes = 0;
         Self {
             tuning,
             flush: 0,

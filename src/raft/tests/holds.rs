@@ -7,12 +7,13 @@ use futures::StreamExt as _;
 
 use super::harness::*;
 use super::kept_log::{cut_beyond, next_snapshot};
-use super::snapshots::{one_lags, small_logs};
+use super::snapshots::{one_lags_with, small_logs};
 use crate::identity::Level;
 use crate::limits;
 use crate::proto::repairs::FetchStateRequest;
+use crate::raft::Consensus;
 use crate::raft::snapshot::{self, HoldEnded, Scrubbed};
-use crate::raft::{Consensus, RoomForCopies};
+use crate::raft::space::plan::Shortage;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -33,7 +34,6 @@ async fn alone() -> (Cluster, Consensus) {
 async fn demote(leader: &Consensus, peer: &Member) {
     let change = openraft::ChangeMembers::RemoveVoters([peer.id].into());
     leader.raft().change_membership(change, true).await.unwrap();
-    leader.room().set_for_copies(RoomForCopies { is_watched: true, ..RoomForCopies::default() });
 }
 
 #[apply(story!)]
@@ -120,7 +120,7 @@ async fn an_offered_snapshot_outlasts_newer_ones_and_is_offered_again_to_its_rea
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_join_resumes_over_broken_connections_while_snapshots_are_made() {
-    let (cluster, away) = one_lags().await;
+    let (cluster, away) = one_lags_with(small_logs().watching_volumes()).await;
     let at = cluster.leader().await;
     let (leader, joiner) = (&cluster.members[at].consensus, &cluster.members[away]);
     demote(leader, joiner).await;
@@ -144,18 +144,22 @@ async fn a_join_resumes_over_broken_connections_while_snapshots_are_made() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_joiner_without_room_keeps_no_log() {
-    let (cluster, away) = one_lags().await;
+    let (cluster, away) = one_lags_with(small_logs().watching_volumes()).await;
     let (leader, joiner) = (&cluster.members[cluster.leader().await].consensus, &cluster.members[away]);
     demote(leader, joiner).await;
     joiner.files.set_free(leader.snapshots().bytes() / 2);
     cluster.rejoin(away);
-    wait_for("the refusal", || joiner.consensus.snapshots().wants_room().then_some(())).await;
+    wait_for("the refusal", || joiner.consensus.snapshots().refused_index()).await;
     let refused = next_snapshot(leader).await;
     advance(2 * SECOND).await;
     assert!(leader.log().purged().map(|id| id.index) > refused);
     assert_eq!(on_disk(leader).len(), 1);
+    joiner.files.set_free(limits::SPARE_BYTES);
+    let shortage = || joiner.consensus.free_space().plan().shortage;
+    wait_for("the report", || (shortage() == Some(Shortage::Snapshot)).then_some(())).await;
     joiner.files.set_free(1 << 30);
     cluster.converge().await;
+    wait_for("its end", || shortage().is_none().then_some(())).await;
     cluster.stop().await;
 }
 
@@ -163,8 +167,11 @@ async fn a_joiner_without_room_keeps_no_log() {
 #[ignore = "slow"]
 async fn a_learner_that_answers_and_takes_nothing_keeps_the_log_for_a_while_only() {
     for needs_snapshot in [false, true] {
-        let (cluster, away) =
-            if needs_snapshot { one_lags().await } else { (Cluster::with(3, small_logs()).await, 0) };
+        let (cluster, away) = if needs_snapshot {
+            one_lags_with(small_logs().watching_volumes()).await
+        } else {
+            (Cluster::with(3, small_logs().watching_volumes()).await, 0)
+        };
         let at = cluster.leader().await;
         let away = if needs_snapshot { away } else { (at + 1) % 3 };
         let leader = &cluster.members[at].consensus;

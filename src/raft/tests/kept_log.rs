@@ -5,9 +5,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::harness::*;
-use super::snapshots::{compact_all, one_lags, received, small_logs};
+use super::snapshots::{compact_all, one_lags_with, received, small_logs};
 use crate::limits;
-use crate::raft::{Consensus, RoomForCopies};
+use crate::raft::Consensus;
 
 /// Time between two checks of the log's size, as in `housekeeping`.
 const CHECK: Duration = Duration::from_millis(500);
@@ -19,8 +19,8 @@ struct HeldTransfer {
     away: usize,
 }
 
-async fn held_transfer() -> HeldTransfer {
-    let (cluster, away) = one_lags().await;
+async fn held_transfer(setup: Setup) -> HeldTransfer {
+    let (cluster, away) = one_lags_with(setup).await;
     let at = cluster.leader().await;
     let (leader, id) = (cluster.members[at].consensus.clone(), cluster.members[away].id);
     cluster.links_to(away, &[SNAPSHOTS], |link| link.requests.is_held = true);
@@ -50,7 +50,7 @@ pub(super) async fn cut_beyond(leader: &Consensus, index: Option<u64>) {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
-    let HeldTransfer { cluster, leader, away } = held_transfer().await;
+    let HeldTransfer { cluster, leader, away } = held_transfer(small_logs()).await;
     let sent = next_snapshot(&leader).await;
     let needless = leader.last_needless_entry(&small_logs().tuning);
     assert!(needless <= sent, "the log is cut up to {needless:?}, and the peer gets {sent:?}");
@@ -66,7 +66,7 @@ async fn a_snapshot_that_is_made_during_a_transfer_is_not_sent_too() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn nothing_is_kept_for_a_peer_that_stays_silent() {
-    let held = held_transfer().await;
+    let held = held_transfer(small_logs()).await;
     let sent = next_snapshot(&held.leader).await;
     held.cluster.isolate(held.away);
     cut_beyond(&held.leader, sent).await;
@@ -76,7 +76,7 @@ async fn nothing_is_kept_for_a_peer_that_stays_silent() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn the_log_is_bounded_although_a_peer_never_catches_up() {
-    let held = held_transfer().await;
+    let held = held_transfer(small_logs()).await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));
     // All writes are to one key, which keeps the size of the snapshots.
     for _ in 0..4 * leader.snapshots().bytes() / value.len() as u64 {
@@ -91,12 +91,11 @@ async fn the_log_is_bounded_although_a_peer_never_catches_up() {
 #[apply(story!)]
 #[ignore = "slow"]
 async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
-    let held = held_transfer().await;
+    let held = held_transfer(small_logs().watching_volumes()).await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));
     let learner = held.cluster.members[held.away].id;
     let change = openraft::ChangeMembers::RemoveVoters([learner].into());
     leader.raft().change_membership(change, true).await.unwrap();
-    leader.room().set_for_copies(RoomForCopies { is_watched: true, ..RoomForCopies::default() });
     let (sent, bound) = (leader.snapshots().newest_index(), 2 * leader.snapshots().bytes());
     for _ in 0..4 * bound / value.len() as u64 {
         leader.propose(put("key", &value)).await.unwrap();
@@ -105,7 +104,7 @@ async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     next_snapshot(leader).await;
     assert!(leader.last_needless_entry(&small_logs().tuning) <= sent);
     assert!(leader.log().bytes_from(0) > 2 * bound);
-    leader.room().set_for_copies(RoomForCopies::default());
+    held.cluster.members[held.cluster.leader().await].files.set_free(1 << 20);
     cut_beyond(leader, sent).await;
     held.cluster.stop().await;
 }

@@ -1,7 +1,5 @@
 //! Group commit and its bounds.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 
 use tokio::time::Instant;
@@ -17,6 +15,7 @@ use crate::raft::codec::{self, Stamp};
 use crate::raft::proposals::proposer::{self, BytesWaiting, Pending, ReplyTo};
 use crate::raft::space::room::Growth;
 use crate::raft::types::{Entry, EntryPayload};
+use crate::world::advance;
 
 fn delete(key: &str) -> Request {
     let key = Bytes::copy_from_slice(key.as_bytes());
@@ -139,7 +138,7 @@ fn puts_in_log(consensus: &Consensus) -> usize {
 
 #[apply(story!)]
 async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::with(3, Setup::default().watching_volumes()).await;
     let leader = cluster.leader().await;
     let leads = &cluster.members[leader].consensus;
     let follows = &cluster.members[(leader + 1) % 3].consensus;
@@ -150,17 +149,19 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     };
     write(follows).await.unwrap();
     let full = Error::Refused(Refusal::NoSpace);
-    for low in [leads, follows] {
-        low.room().set_low(true);
-        let before = puts_in_log(leads);
-        for _ in 0..3 {
-            assert_eq!(write(follows).await.unwrap_err(), full);
+    let shorten = async |free| {
+        for member in &cluster.members {
+            member.files.set_free(free);
         }
-        assert_eq!(puts_in_log(leads), before, "nothing reached the log");
-        follows.propose_until(delete("k"), deadline()).await.unwrap().reply.unwrap();
-        low.room().set_low(false);
-        write(follows).await.unwrap();
-    }
+        advance(2 * limits::DISK_LOOK_INTERVAL).await;
+    };
+    shorten(1 << 20).await;
+    let before = puts_in_log(leads);
+    assert_eq!(write(follows).await.unwrap_err(), full);
+    assert_eq!(puts_in_log(leads), before, "nothing reached the log");
+    follows.propose_until(delete("k"), deadline()).await.unwrap().reply.unwrap();
+    shorten(1 << 30).await;
+    write(follows).await.unwrap();
     follows.set_alarm(alarm(true)).await.unwrap();
     let before = puts_in_log(leads);
     for member in [leads, follows] {
@@ -175,16 +176,15 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
 
 #[apply(story!)]
 async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume() {
-    let cluster = Cluster::start(1).await;
-    let consensus = cluster.members[0].consensus.clone();
-    let room = consensus.room();
-    room.note_check(room.proposed());
-    let writer = consensus.clone();
-    let written = tokio::spawn(async move { writer.propose_until(put("k", "v"), deadline()).await });
-    tokio::time::timeout(Duration::from_secs(10), room.check_requested()).await.unwrap();
-    assert_eq!(puts_in_log(&consensus), 0, "it waits");
-    room.note_check(room.proposed());
-    written.await.unwrap().unwrap().reply.unwrap();
+    let cluster = Cluster::with(1, Setup::default().watching_volumes()).await;
+    let Member { consensus, files, .. } = &cluster.members[0];
+    files.set_free(2 << 20);
+    consensus.free_space().next_plan().await;
+    files.set_free(3 << 20);
+    let begin = Instant::now();
+    consensus.propose_until(put("k", &"v".repeat(500_000)), deadline()).await.unwrap().reply.unwrap();
+    assert!(consensus.free_space().plan().watched.unwrap().0 > 2 << 20, "it did not wait for a measurement");
+    assert!(begin.elapsed() < limits::DISK_LOOK_INTERVAL_NEAR);
     cluster.stop().await;
 }
 

@@ -82,7 +82,11 @@ pub(super) async fn received(member: &Member) {
 /// Starts a cluster, and returns also the index of an isolated member that needs a snapshot, because no log
 /// holds its next entry.
 pub(super) async fn one_lags() -> (Cluster, usize) {
-    let cluster = Cluster::with(3, small_logs()).await;
+    one_lags_with(small_logs()).await
+}
+
+pub(super) async fn one_lags_with(setup: Setup) -> (Cluster, usize) {
+    let cluster = Cluster::with(3, setup).await;
     let leader = cluster.leader().await;
     let away = (leader + 1) % 3;
     cluster.isolate(away);

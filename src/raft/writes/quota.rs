@@ -1,4 +1,4 @@
-//! The check of free space before a write is proposed, and the alarm NOSPACE when the quota is reached. With
+//! The check of the quota and the alarms before a write is proposed, and the alarm NOSPACE when the quota is reached. With
 //! `--compact-near-quota`, a write that does not fit waits for `duties::quota` instead.
 
 use std::time::Duration;
@@ -40,13 +40,10 @@ impl Consensus {
         let cost = command.cost();
         let room = &self.inner.room;
         if cost == 0 {
-            if room.is_reserve_spent() && matches!(command, Command::DeleteRange(_) | Command::Txn(_)) {
+            if matches!(command, Command::DeleteRange(_) | Command::Txn(_)) && self.holds_deletes() {
                 Box::pin(self.wait_for_reserve()).await?;
             }
             return Ok(None);
-        }
-        if room.is_low() {
-            return Err(Refusal::NoSpace.into());
         }
         let is_portion = matches!(command, Command::Restore(RestoreCommand::Portion(_)));
         if is_portion || room.headroom.is_enabled() && self.inner.machine.follows() {
@@ -76,11 +73,16 @@ impl Consensus {
         Ok(reserved)
     }
 
+    /// Without the alarm, the other voters have room, and this member's shortage is not its clients' concern.
+    fn holds_deletes(&self) -> bool {
+        self.inner.machine.is_full() && self.free_space().is_reserve_spent()
+    }
+
     /// Holds a delete while the reserve has only what compaction needs, because a deletion takes space until it is
     /// compacted. Refuses it if the reserve does not recover, and there is history to compact.
     async fn wait_for_reserve(&self) -> Result<(), Error> {
         let deadline = Instant::now() + limits::RESERVE_PATIENCE;
-        while self.inner.room.is_reserve_spent() {
+        while self.holds_deletes() {
             if Instant::now() >= deadline {
                 let figures = self.inner.machine.figures();
                 let is_compacted = figures.compacted >= figures.revision && !figures.is_compacting();
@@ -128,8 +130,8 @@ impl Consensus {
     pub(in crate::raft) fn is_short_of_room(&self) -> bool {
         let room = &self.inner.room;
         room.quota.is_some_and(|quota| self.used_bytes() >= quota - quota / 4)
-            || room.is_low()
-            || room.for_copies().restorable < self.inner.machine.figures().stored_bytes
+            || self.free_space().is_short()
+            || self.free_space().plan().restorable < self.inner.machine.figures().stored_bytes
             || room.headroom.index_limit().is_some()
     }
 

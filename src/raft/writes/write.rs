@@ -315,8 +315,7 @@ impl Consensus {
             let pending = Pending { request, growth, reply, held };
             queues.proposals.try_send(pending).map_err(|error| full_or_closed(&error))?;
         } else {
-            let waiting =
-                PendingForward { request: LeaderRequest::Propose(request, growth), reply, _held: held };
+            let waiting = PendingForward { request: LeaderRequest::Propose(request), reply, _held: held };
             let forwarded = Forwarded { leader, waiting };
             queues.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
         }

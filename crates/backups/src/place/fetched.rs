@@ -112,7 +112,7 @@ impl Files for Fetched {
     }
 
     fn space(&self, _: &Path) -> io::Result<Space> {
-        Ok(Space { total: self.file.length()?, free: 0 })
+        Ok(Space { total: self.file.length()?, ..Space::default() })
     }
 
     fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {

@@ -37,10 +37,6 @@ struct RealFile(fs::File);
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Stands for unknown space: the file system has no size, as ramfs, or `statfs` fails with any error. Only a write then shows
-/// that the volume is full.
-const NO_SIZE: Space = Space { total: u64::MAX, free: u64::MAX };
-
 /// Number of [`RealFile`]s. It is the process's, as the limit on descriptors is.
 static OPEN_FILES: AtomicUsize = AtomicUsize::new(0);
 
@@ -344,10 +340,14 @@ impl Files for RealFiles {
 
     fn space(&self, path: &Path) -> io::Result<Space> {
         let volume = uninterrupted(|| rustix::fs::statvfs(path));
-        let Some(volume) = volume.ok().filter(|volume| volume.f_blocks > 0) else { return Ok(NO_SIZE) };
+        let Some(volume) = volume.ok().filter(|volume| volume.f_blocks > 0) else {
+            return Ok(Space::UNKNOWN);
+        };
         Ok(Space {
             total: volume.f_blocks.saturating_mul(volume.f_frsize),
             free: volume.f_bavail.saturating_mul(volume.f_frsize),
+            // Btrfs and others make inodes as they need them, and report none.
+            free_inodes: if volume.f_files == 0 { u64::MAX } else { volume.f_favail },
         })
     }
 

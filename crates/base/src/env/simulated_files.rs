@@ -67,6 +67,7 @@ impl SimulatedFiles {
             syncs_before_failure: None,
             total: 1 << 40,
             free: 1 << 40,
+            free_inodes: u64::MAX,
             reserved_for_root: 0,
             debt: 0,
             may_overdraw: false,
@@ -157,6 +158,11 @@ impl SimulatedFiles {
         let mut disk = self.disk.lock();
         disk.free = 0;
         disk.give_back(bytes);
+    }
+
+    /// Sets the number of free inodes that the volume reports. Files do not change it.
+    pub fn set_free_inodes(&self, count: u64) {
+        self.disk.lock().free_inodes = count;
     }
 
     /// Leaves this many bytes out of the reported free space, as ext4 does. Writes can use them, as those of root can.
@@ -462,7 +468,11 @@ impl Files for SimulatedFiles {
     fn space(&self, _path: &Path) -> io::Result<Space> {
         let disk = self.disk.lock();
         disk.reading()?;
-        Ok(Space { total: disk.total, free: disk.free.saturating_sub(disk.reserved_for_root) })
+        Ok(Space {
+            total: disk.total,
+            free: disk.free.saturating_sub(disk.reserved_for_root),
+            free_inodes: disk.free_inodes,
+        })
     }
 
     /// On virtual time no call can block, so the next write runs into [debt](Self::debt).

@@ -76,13 +76,20 @@ fn within_limit(length: u64, limit: u64) -> io::Result<u64> {
 /// An exclusive lock on a directory; released when dropped.
 pub trait Lock: Debug + Send + Sync {}
 
-/// Size of the volume that holds a path, in bytes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Size of the volume that holds a path.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Space {
-    /// Total size.
+    /// Total size in bytes.
     pub total: u64,
-    /// Space that an unprivileged process can still use.
+    /// Bytes that an unprivileged process can still use.
     pub free: u64,
+    /// Files and directories that it can still create; `u64::MAX` if the file system has no limit on them.
+    pub free_inodes: u64,
+}
+
+impl Space {
+    /// Stands for a volume that cannot be measured, or has no size, as ramfs. Only a write then shows that it is full.
+    pub const UNKNOWN: Self = Self { total: u64::MAX, free: u64::MAX, free_inodes: u64::MAX };
 }
 
 /// Kind of a directory entry.

@@ -3,10 +3,9 @@
 //! An alarm names one member and one kind, and has a cause:
 //! * *Held*: raised by a client, or because the quota is used up. It stays until a client disarms it, as in
 //!   etcd.
-//! * *Disk*: raised by a member whose volume is nearly full (`duties`). The member disarms it itself once
-//!   there is room again. A client may disarm it too, and so does the leader if the member is unreachable for
-//!   long. The member raises it again if its volume is still full. The alarm is removed together with its
-//!   member.
+//! * *Disk*: raised by a voter whose volume is short, while no majority has room (`raft::volume`). The voter disarms it
+//!   itself. A client may disarm it too, and so does the leader if the voter is unreachable. The voter raises it again if
+//!   it is still needed. The alarm is removed together with its member.
 //! * *Quarantine*: a CORRUPT alarm of the leader about a member whose store differs from that of a majority. Only that
 //!   member stops serving, and no command is refused. A client may disarm it. It is removed together with its member.
 //!

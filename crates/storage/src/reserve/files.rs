@@ -33,95 +33,62 @@ impl RepeatingFiles {
     }
 }
 
+impl RepeatingFile {
+    fn plain(&self) -> &dyn File {
+        &*self.file
+    }
+
+    fn repeat<T>(&self, bytes: u64, change: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.files.repeat(bytes, change)
+    }
+}
+
+/// Passes calls on. A row that ends with a size is a change of about that many bytes, and is repeated.
+macro_rules! forward {
+    ($($call:ident($($name:ident: $type:ty),*) $(-> $result:ty)? $(, repeated $bytes:expr)?;)*) => {$(
+        fn $call(&self, $($name: $type),*) $(-> $result)? {
+            let call = || self.plain().$call($($name),*);
+            $(let call = || self.repeat($bytes, call);)?
+            call()
+        }
+    )*};
+}
+
 impl File for RepeatingFile {
+    forward! {
+        write_at(bytes: &[u8], offset: u64) -> io::Result<()>, repeated bytes.len() as u64;
+        allocate(length: u64) -> io::Result<()>, repeated length;
+        set_length(length: u64) -> io::Result<()>, repeated 0;
+        sync_data() -> io::Result<()>;
+        discard(length: u64);
+        write_back(offset: u64, length: u64);
+        length() -> io::Result<u64>;
+    }
+
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         self.file.read_at(buffer, offset)
-    }
-
-    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.files.repeat(bytes.len() as u64, || self.file.write_at(bytes, offset))
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        self.files.repeat(length, || self.file.allocate(length))
-    }
-
-    fn set_length(&self, length: u64) -> io::Result<()> {
-        self.files.repeat(0, || self.file.set_length(length))
-    }
-
-    fn discard(&self, length: u64) {
-        self.file.discard(length);
-    }
-
-    fn write_back(&self, offset: u64, length: u64) {
-        self.file.write_back(offset, length);
-    }
-
-    fn length(&self) -> io::Result<u64> {
-        self.file.length()
     }
 }
 
 impl Files for RepeatingFiles {
+    forward! {
+        create_dir_all(directory: &Path) -> io::Result<()>, repeated 0;
+        rename(from: &Path, to: &Path) -> io::Result<()>, repeated 0;
+        hard_link(file: &Path, link: &Path) -> io::Result<()>, repeated 0;
+        remove_file(path: &Path) -> io::Result<()>, repeated 0;
+        remove_dir_all(directory: &Path) -> io::Result<()>, repeated 0;
+        lock(path: &Path) -> io::Result<Box<dyn Lock>>, repeated 0;
+        about(path: &Path) -> io::Result<About>;
+        list(directory: &Path) -> io::Result<Vec<String>>;
+        exists(path: &Path) -> io::Result<bool>;
+        is_linked(file: &Path) -> io::Result<bool>;
+        sync_dir(directory: &Path) -> io::Result<()>;
+        space(path: &Path) -> io::Result<Space>;
+        machine_start() -> Option<String>;
+    }
+
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn File>> {
         let file = self.repeat(0, || self.plain().open(path, how))?;
         Ok(if how == Open::Read { file } else { Box::new(RepeatingFile { file, files: self.clone() }) })
-    }
-
-    fn about(&self, path: &Path) -> io::Result<About> {
-        self.plain().about(path)
-    }
-
-    fn list(&self, directory: &Path) -> io::Result<Vec<String>> {
-        self.plain().list(directory)
-    }
-
-    fn exists(&self, path: &Path) -> io::Result<bool> {
-        self.plain().exists(path)
-    }
-
-    fn create_dir_all(&self, directory: &Path) -> io::Result<()> {
-        self.repeat(0, || self.plain().create_dir_all(directory))
-    }
-
-    fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.repeat(0, || self.plain().rename(from, to))
-    }
-
-    fn hard_link(&self, file: &Path, link: &Path) -> io::Result<()> {
-        self.repeat(0, || self.plain().hard_link(file, link))
-    }
-
-    fn is_linked(&self, file: &Path) -> io::Result<bool> {
-        self.plain().is_linked(file)
-    }
-
-    fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.repeat(0, || self.plain().remove_file(path))
-    }
-
-    fn remove_dir_all(&self, directory: &Path) -> io::Result<()> {
-        self.repeat(0, || self.plain().remove_dir_all(directory))
-    }
-
-    fn sync_dir(&self, directory: &Path) -> io::Result<()> {
-        self.plain().sync_dir(directory)
-    }
-
-    fn space(&self, path: &Path) -> io::Result<Space> {
-        self.plain().space(path)
-    }
-
-    fn machine_start(&self) -> Option<String> {
-        self.plain().machine_start()
-    }
-
-    fn lock(&self, path: &Path) -> io::Result<Box<dyn Lock>> {
-        self.repeat(0, || self.plain().lock(path))
     }
 }

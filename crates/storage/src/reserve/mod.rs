@@ -6,7 +6,8 @@
 //! | the log, the pages, the start | [`Reserve::waiting_files`] | shrinks the file and repeats; waits if the file is empty |
 //! | a linked snapshot, the identity | [`Reserve::files`] | shrinks the file and repeats; fails if the file is empty |
 //! | sled, which cannot repeat | [`Reserve::with_room`] | gets free space before it writes |
-//! | copies | [`check_spare_room`] | fail before they need the file |
+//! | a peer's snapshot | [`Reserve::check_loan`] | shrinks the file down to what a round needs |
+//! | other copies | [`check_spare_room`] | fail before they need the file |
 //!
 //! * `files`: the file system that repeats
 
@@ -42,9 +43,15 @@ pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Returns the free bytes beyond those that a copy must leave.
-fn spare_room(space: Space) -> Option<u64> {
-    space.free.checked_sub(limits::SPARE_BYTES.min(space.total / 16))
+/// Returns the free bytes that a copy must leave.
+fn spare(space: Space) -> u64 {
+    limits::SPARE_BYTES.min(space.total / 16)
+}
+
+/// Checks that `bytes` leave the spare bytes, and the `kept` ones among or beyond them.
+fn check_fit(space: Space, kept: u64, bytes: u64) -> io::Result<()> {
+    let fits = space.free >= bytes.saturating_add(kept.max(spare(space)));
+    if fits { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
 }
 
 /// Checks that the next `bytes` of a copy leave enough free space that no other write needs the reserve.
@@ -52,8 +59,7 @@ fn spare_room(space: Space) -> Option<u64> {
 /// # Errors
 /// Returns `StorageFull` if they do not.
 pub fn check_spare_room(files: &dyn Files, directory: &Path, bytes: u64) -> io::Result<()> {
-    let fits = spare_room(files.space(directory)?).is_some_and(|spare| spare >= bytes);
-    if fits { Ok(()) } else { Err(io::ErrorKind::StorageFull.into()) }
+    check_fit(files.space(directory)?, 0, bytes)
 }
 
 /// What a write does when the volume is full and the reserve is empty.
@@ -75,15 +81,15 @@ struct Shared {
     file: Mutex<Option<Box<dyn File>>>,
     /// Length of the file. Changes only under the lock of `file`.
     length: AtomicU64,
-    /// Length of the whole reserve.
-    size: AtomicU64,
+    /// The part of the file that a peer's snapshot must leave.
+    kept: AtomicU64,
     /// Held while free space is promised to a writer that cannot repeat, so that the file does not take it back.
     promise: Mutex<()>,
     /// Shared by all changes through this reserve. A promise of the last free space holds it alone.
     changes: RwLock<()>,
     is_enabled: AtomicBool,
     is_drawn: AtomicBool,
-    drawn: Notify,
+    measurement: Notify,
     /// Number of writes that wait for space, and since when any has.
     waits: Mutex<(usize, Option<Instant>)>,
     has_ended_waits: AtomicBool,
@@ -97,7 +103,7 @@ impl<'a> Waiting<'a> {
         let (count, since) = &mut *shared.waits.lock();
         if *count == 0 {
             let directory = shared.root.display();
-            tracing::error!(%directory, "the volume is full, and no reserve is left; this member waits until you make room");
+            tracing::error!(%directory, "the volume lacks bytes or inodes, and no reserve is left; this member waits until you make room");
             *since = Some(Instant::now());
         }
         *count += 1;
@@ -124,12 +130,12 @@ impl Reserve {
             root: root.to_owned(),
             file: Mutex::default(),
             length: AtomicU64::new(0),
-            size: AtomicU64::new(0),
+            kept: AtomicU64::new(u64::MAX),
             promise: Mutex::default(),
             changes: RwLock::default(),
             is_enabled: AtomicBool::new(false),
             is_drawn: AtomicBool::new(false),
-            drawn: Notify::new(),
+            measurement: Notify::new(),
             waits: Mutex::default(),
             has_ended_waits: AtomicBool::new(false),
         }))
@@ -145,7 +151,6 @@ impl Reserve {
                 file.set_length(0)?;
             }
             self.0.length.store(file.length()?, Ordering::Relaxed);
-            self.0.size.store(self.length(), Ordering::Relaxed);
             *self.0.file.lock() = Some(file);
         }
         Ok(())
@@ -171,19 +176,19 @@ impl Reserve {
         self.0.length.load(Ordering::Relaxed)
     }
 
-    /// Returns the length of the whole reserve in bytes.
-    pub fn size(&self) -> u64 {
-        self.0.size.load(Ordering::Relaxed)
-    }
-
     /// Returns whether a write has taken from the reserve since it was last whole.
     pub fn is_drawn(&self) -> bool {
         self.0.is_drawn.load(Ordering::Relaxed)
     }
 
-    /// Waits until a write has taken from the reserve since the last call.
-    pub async fn drawn(&self) {
-        self.0.drawn.notified().await;
+    /// Asks the owner of the volume to measure it at once. A write that takes from the reserve does.
+    pub fn request_measurement(&self) {
+        self.0.measurement.notify_one();
+    }
+
+    /// Waits for [`Self::request_measurement`].
+    pub async fn measurement_requested(&self) {
+        self.0.measurement.notified().await;
     }
 
     /// Returns for how long writes have waited for space; `None` if none does.
@@ -209,6 +214,15 @@ impl Reserve {
     pub fn has_room(&self, bytes: u64) -> bool {
         self.space().is_ok_and(|space| space.free >= bytes)
             || self.0.promise.try_lock().is_some_and(|_promise| self.try_out(&*self.files(), bytes).is_ok())
+    }
+
+    /// Checks that the next `bytes` of a peer's snapshot fit, if need be into the part of the file that it may use.
+    ///
+    /// # Errors
+    /// Returns `StorageFull` if they do not.
+    pub fn check_loan(&self, bytes: u64) -> io::Result<()> {
+        let space = self.space()?;
+        check_fit(space, self.0.kept.load(Ordering::Relaxed).min(self.length() + spare(space)), bytes)
     }
 
     /// Runs `job` when `bytes` are free. Takes them from the reserve, or waits for them. If little else is free, all other
@@ -238,13 +252,13 @@ impl Reserve {
     }
 
     /// Sets the length of the whole reserve, and brings the file as near to it as the volume allows. The file takes the
-    /// last free space only to get back what writes have drawn.
-    pub fn resize(&self, size: u64) -> io::Result<()> {
+    /// last free space only to get back what writes have drawn. A peer's snapshot may use all of it but `kept` bytes.
+    pub fn resize(&self, size: u64, kept: u64) -> io::Result<()> {
         let Shared { files, root, length, .. } = &*self.0;
         let Some(_promise) = self.0.promise.try_lock() else { return Ok(()) };
         let size = if self.0.is_enabled.load(Ordering::Relaxed) { size } else { 0 };
         let mut file = self.0.file.lock();
-        self.0.size.store(size, Ordering::Relaxed);
+        self.0.kept.store(kept, Ordering::Relaxed);
         if let Some(longer) = file.as_ref().filter(|_| size < self.length()) {
             longer.set_length(size)?;
             length.store(size, Ordering::Relaxed);
@@ -258,7 +272,7 @@ impl Reserve {
                 // The figure lacks the blocks that only root may use, so the allocation decides.
                 (true, 0) => size,
                 (true, free) => free,
-                (false, _) => spare_room(space).unwrap_or(0),
+                (false, _) => space.free.saturating_sub(spare(space)),
             };
             let more = offered.min(size - self.length());
             if more > 0 && file.is_none() {
@@ -280,11 +294,9 @@ impl Reserve {
         file.set_length(rest)?;
         self.0.length.store(rest, Ordering::Relaxed);
         if !self.0.is_drawn.swap(true, Ordering::Relaxed) {
-            tracing::warn!(
-                "the volume is full; this member uses its reserve, and refuses writes that grow the store"
-            );
+            tracing::warn!("the volume lacks bytes or inodes; this member uses its reserve");
         }
-        self.0.drawn.notify_one();
+        self.request_measurement();
         Ok(true)
     }
 

@@ -10,7 +10,7 @@ fn on_full_volume(size: u64) -> (SimulatedFiles, Reserve) {
     let files = SimulatedFiles::new(1);
     let reserve = Reserve::new(Arc::new(files.clone()), Path::new("/"));
     reserve.enable();
-    reserve.resize(size).unwrap();
+    reserve.resize(size, 0).unwrap();
     files.set_free(0);
     (files, reserve)
 }
@@ -35,10 +35,10 @@ fn a_write_takes_what_it_lacks_and_the_reserve_takes_it_back() {
     let (files, reserve) = on_full_volume(MIB);
     write(&*reserve.files(), "/one", 100_000).unwrap();
     assert_eq!((reserve.length(), reserve.is_drawn()), (MIB - 100_000, true));
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     assert!(reserve.is_drawn());
     files.remove_file(Path::new("/one")).unwrap();
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     assert_eq!((reserve.length(), reserve.is_drawn(), reserve.space().unwrap().free), (MIB, false, MIB));
     assert!(is_full(&write(&*reserve.files(), "/two", 2 * MIB).unwrap_err()));
 }
@@ -50,10 +50,10 @@ fn the_reserve_takes_back_blocks_that_only_root_may_use() {
     write(&*reserve.files(), "/one", 100_000).unwrap();
     write(&*reserve.files(), "/two", 300_000).unwrap();
     files.remove_file(Path::new("/one")).unwrap();
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     assert_eq!(reserve.length(), MIB - 300_000);
     files.remove_file(Path::new("/two")).unwrap();
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     assert_eq!((reserve.length(), reserve.is_drawn()), (MIB, false));
 }
 
@@ -83,7 +83,7 @@ fn a_failed_sync_is_not_repeated() {
 fn a_writer_that_cannot_repeat_finds_its_room_free() {
     let (files, reserve) = on_full_volume(MIB);
     let job = || {
-        reserve.resize(MIB).unwrap();
+        reserve.resize(MIB, 0).unwrap();
         write(&files, "/sled", 300_000)
     };
     reserve.with_room(300_000, job).unwrap().unwrap();
@@ -109,7 +109,7 @@ fn no_other_write_takes_the_room_of_a_writer_that_cannot_repeat() {
 fn a_new_reserve_and_a_copy_leave_the_last_free_space() {
     let (files, reserve) = on_full_volume(0);
     files.set_free(limits::SPARE_BYTES + MIB);
-    reserve.resize(5 * MIB).unwrap();
+    reserve.resize(5 * MIB, 0).unwrap();
     assert_eq!((reserve.length(), reserve.is_drawn()), (MIB, false));
     assert!(is_full(&check_spare_room(&files, Path::new("/"), 1).unwrap_err()));
 }
@@ -120,7 +120,7 @@ fn the_next_process_uses_the_file_and_removes_it_if_the_setting_is_off() {
     let reserve = Reserve::new(Arc::new(files.clone()), Path::new("/"));
     reserve.resume().unwrap();
     write(&*reserve.files(), "/one", 100_000).unwrap();
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     assert_eq!((files.list(Path::new("/")).unwrap(), reserve.is_drawn()), (vec!["one".to_owned()], false));
 }
 
@@ -131,7 +131,18 @@ fn a_file_that_was_copied_as_a_hole_is_allocated_again() {
     let reserve = Reserve::new(Arc::new(files.clone()), Path::new("/"));
     reserve.resume().unwrap();
     reserve.enable();
-    reserve.resize(MIB).unwrap();
+    reserve.resize(MIB, 0).unwrap();
     files.set_free(0);
     write(&*reserve.files(), "/one", 100_000).unwrap();
+}
+
+#[test]
+fn a_snapshot_of_a_peer_may_use_the_reserve_beyond_the_kept_part() {
+    let (files, reserve) = on_full_volume(100 * MIB);
+    files.set_free(limits::SPARE_BYTES + MIB);
+    for (kept, most) in [(40 * MIB, 93 * MIB), (0, 101 * MIB), (u64::MAX, MIB)] {
+        reserve.resize(100 * MIB, kept).unwrap();
+        reserve.check_loan(most).unwrap();
+        assert!(is_full(&reserve.check_loan(most + 1).unwrap_err()));
+    }
 }

@@ -88,7 +88,7 @@ impl Incoming {
             files.sync_dir(&snapshots.incoming).map_err(&io)?;
             (file, 0)
         };
-        snapshots.check_room(length - offset)?;
+        snapshots.check_room_to_receive(length - offset)?;
         Ok(Self { snapshots, path, file, offset, length, unsynced: 0 })
     }
 

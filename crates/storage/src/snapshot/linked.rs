@@ -126,7 +126,7 @@ impl Snapshots {
                 writer.pair(&first, &place)?;
             }
             received.discard(reader.position());
-            self.check_room(0)?;
+            self.check_room_to_receive(0)?;
         }
         pages.sync().map_err(failed)?;
         while let Some((key, value)) = next {

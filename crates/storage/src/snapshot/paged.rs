@@ -195,7 +195,7 @@ impl IncomingPages {
             let (bytes, arriving) = incoming.forget_if_unusable(resumed)?;
             (incoming.offset, incoming.arriving) = ((incoming.offset + bytes).min(length), Some(arriving));
         }
-        incoming.snapshots.check_room(length - incoming.offset)?;
+        incoming.snapshots.check_room_to_receive(length - incoming.offset)?;
         Ok(incoming)
     }
 

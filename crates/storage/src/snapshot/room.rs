@@ -9,6 +9,13 @@ use crate::RETIRED_PREFIX;
 use crate::parent_of;
 use crate::reserve::{Reserve, check_spare_room};
 
+/// Names and lengths of files. All links of a file of pages have the same ones, so it counts once.
+type Sizes = BTreeSet<(PathBuf, u64)>;
+
+fn sum(sizes: &Sizes) -> u64 {
+    sizes.iter().map(|(_, bytes)| bytes).sum()
+}
+
 impl Snapshots {
     /// Names the reserve that linked snapshots may use.
     #[must_use]
@@ -29,6 +36,11 @@ impl Snapshots {
         check_spare_room(&*self.files, &self.directory, bytes).map_err(SnapshotError::io(&self.directory))
     }
 
+    /// Like [`Self::check_room`], for a peer's snapshot, which may use a part of the reserve.
+    pub(super) fn check_room_to_receive(&self, bytes: u64) -> Result<()> {
+        self.reserve.check_loan(bytes).map_err(SnapshotError::io(&self.directory))
+    }
+
     /// Checks that a linked snapshot of about `bytes` fits, if need be into the reserve. Blocks.
     pub fn check_room_to_link(&self, bytes: u64) -> Result<()> {
         let full = || SnapshotError::io(&self.directory)(io::ErrorKind::StorageFull.into());
@@ -41,57 +53,29 @@ impl Snapshots {
         let mut paths: Vec<_> =
             self.paths_in(&snapshot.path).filter(|path| !linked::is_content_file(path)).collect();
         paths.pop();
-        let size_if_removed = |path: &PathBuf| {
-            let (name, bytes) = self.name_and_length(path)?;
-            let is_alone = self.files.is_linked(path).is_ok_and(|linked| !linked);
-            (is_alone || self.is_missing_in_state(&name)).then_some(bytes)
-        };
-        paths.iter().filter_map(size_if_removed).sum()
+        sum(&self.sizes(paths.into_iter().filter(|path| self.is_beyond_state(path))))
     }
 
-    fn is_missing_in_state(&self, name: &Path) -> bool {
-        let in_state = parent_of(&self.directory).join("state/pages").join(name);
-        self.files.exists(&in_state).is_ok_and(|exists| !exists)
-    }
-
-    /// Returns the bytes of the copies that are being made: transfers, snapshots in one file, and the
-    /// successor of a lost disk. What cannot be measured counts as taken for good.
-    pub fn copies_in_progress(&self) -> u64 {
-        let is_written = |path: &Path| path.to_string_lossy().ends_with(WRITING_SUFFIX);
-        self.bytes_in(&self.incoming, |_| true)
-            + self.bytes_in(&self.directory, is_written)
-            + self.retired_bytes()
-    }
-
-    /// Returns the bytes of the history in retired directories, which are removed when their successor serves.
-    fn retired_bytes(&self) -> u64 {
-        let history_in = |retired: PathBuf| {
-            // State and snapshot share their files, and either may be removed first.
-            let places = self.paths_in(&retired.join("snapshots")).chain([retired.join("state/pages")]);
-            places.map(|place| self.bytes_in(&place, |_| true)).max().unwrap_or(0)
-        };
-        let is_retired = |path: &PathBuf| {
-            path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(RETIRED_PREFIX))
-        };
-        self.paths_in(parent_of(&self.directory)).filter(is_retired).map(history_in).sum()
-    }
-
-    /// Returns the bytes of the files that linked snapshots keep, and the state has removed. What cannot be measured
-    /// counts as shared.
+    /// Returns the bytes of the files that linked snapshots keep, and the state has removed.
     pub fn unshared_bytes(&self) -> u64 {
         // Also those that are being removed.
         let linked = self.paths_in(&self.directory).filter(|path| linked::is_linked(path));
         let files = linked.flat_map(|snapshot| self.paths_in(&snapshot));
-        let (mut seen, mut unshared) = (BTreeSet::new(), BTreeSet::new());
-        for path in files.filter(|path| !linked::is_content_file(path)) {
-            let Some(file) = self.name_and_length(&path) else { continue };
-            // While an older snapshot is held, the second link of a file need not be the state's.
-            let is_only_in_snapshots = !seen.insert(file.clone()) && self.is_missing_in_state(&file.0);
-            if is_only_in_snapshots || self.files.is_linked(&path).is_ok_and(|linked| !linked) {
-                unshared.insert(file);
-            }
-        }
-        unshared.iter().map(|(_, bytes)| bytes).sum()
+        sum(&self.sizes(files.filter(|path| !linked::is_content_file(path) && self.is_beyond_state(path))))
+    }
+
+    /// Returns the bytes of the copies that are being made: transfers, snapshots in one file, and the successor of a lost
+    /// disk, whose history is removed when the successor serves.
+    pub fn copies_in_progress(&self) -> u64 {
+        let name = |path: &Path| path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let written = self.paths_in(&self.directory).filter(|path| name(path).ends_with(WRITING_SUFFIX));
+        let retired =
+            self.paths_in(parent_of(&self.directory)).filter(|path| name(path).starts_with(RETIRED_PREFIX));
+        // State and snapshot share their files, and either may be removed first.
+        let old =
+            retired.flat_map(|root| self.paths_in(&root.join("snapshots")).chain([root.join("state/pages")]));
+        sum(&self.sizes(old.flat_map(|place| self.paths_in(&place))))
+            + sum(&self.sizes(self.paths_in(&self.incoming).chain(written)))
     }
 
     /// Returns the bytes of a snapshot that a `newer` one does not share.
@@ -99,20 +83,21 @@ impl Snapshots {
         if !snapshot.shares_files() {
             return self.length(snapshot).unwrap_or(u64::MAX);
         }
-        let files = |of: &SnapshotFile| -> BTreeSet<_> {
-            self.paths_in(&of.path).filter_map(|path| self.name_and_length(&path)).collect()
-        };
-        files(snapshot).difference(&files(newer)).map(|(_, bytes)| bytes).sum()
+        sum(&(&self.sizes(self.paths_in(&snapshot.path)) - &self.sizes(self.paths_in(&newer.path))))
     }
 
-    /// Returns what all links of a file of pages have in common.
-    fn name_and_length(&self, path: &Path) -> Option<(PathBuf, u64)> {
-        Some((path.file_name()?.into(), self.files.about(path).ok()?.bytes))
+    /// While an older snapshot is held, the second link of a file need not be the state's. What cannot be measured counts
+    /// as shared.
+    fn is_beyond_state(&self, path: &Path) -> bool {
+        let in_state =
+            parent_of(&self.directory).join("state/pages").join(path.file_name().unwrap_or_default());
+        matches!(self.files.is_linked(path), Ok(false)) || matches!(self.files.exists(&in_state), Ok(false))
     }
 
-    fn bytes_in(&self, directory: &Path, counts: impl Fn(&Path) -> bool) -> u64 {
-        let paths = self.paths_in(directory).filter(|path| counts(path));
-        paths.flat_map(|path| self.files.about(&path)).map(|about| about.bytes).sum()
+    fn sizes(&self, paths: impl Iterator<Item = PathBuf>) -> Sizes {
+        paths
+            .filter_map(|path| Some((path.file_name()?.into(), self.files.about(&path).ok()?.bytes)))
+            .collect()
     }
 
     fn paths_in(&self, directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {

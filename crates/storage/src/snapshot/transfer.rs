@@ -54,7 +54,7 @@ impl Arrival {
             Self::Pages(pages) => &pages.snapshots,
         };
         snapshots
-            .check_room(bytes.len() as u64)
+            .check_room_to_receive(bytes.len() as u64)
             .or_else(|full| snapshots.forget_incoming().and(Err(full)))?;
         match self {
             Self::File(file) => file.write(offset, bytes),

@@ -19,7 +19,7 @@ Examples:
   setstone compact 1200 && setstone defrag && setstone alarm disarm
 
 An alarm makes all members refuse requests:
-  NOSPACE  The store has reached its quota, or a member's volume is nearly full. Members refuse
+  NOSPACE  The store has reached its quota, or no majority has room on its volumes. Members refuse
            writes that would grow the store. An alarm for a full volume ends when there is room.
   CORRUPT  The stores of the members differ. Members refuse to read and write keys and leases.")]
 pub(crate) struct Arguments {

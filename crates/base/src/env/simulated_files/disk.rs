@@ -82,6 +82,7 @@ pub(super) struct Disk {
     pub(super) syncs_before_failure: Option<u64>,
     pub(super) total: u64,
     pub(super) free: u64,
+    pub(super) free_inodes: u64,
     /// Free bytes that the volume does not report.
     pub(super) reserved_for_root: u64,
     /// Bytes that were written beyond the free space. The next free bytes pay for them.

@@ -3,6 +3,9 @@
 pub struct ConditionRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<super::super::peer::v1::Envelope>,
+    /// The caller's volume is short of bytes or inodes.
+    #[prost(bool, tag = "2")]
+    pub is_short: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConditionResponse {
@@ -15,6 +18,9 @@ pub struct ConditionResponse {
     /// Time for a write if the disk hangs or stays slow, and else 0. Members up to 0.4.0 omit it.
     #[prost(uint64, optional, tag = "3")]
     pub lasting_delay_micros: ::core::option::Option<u64>,
+    /// The member's volume is short of bytes or inodes. Members up to 0.8.0 omit it, and count as having room.
+    #[prost(bool, tag = "4")]
+    pub is_short: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TimersRequest {

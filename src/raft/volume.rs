@@ -1,0 +1,204 @@
+//! The task that owns this member's volume (`docs/design/space.md`). It measures and publishes the plan, keeps the reserve
+//! file, reclaims space, and raises the alarm. These are three loops, so measuring waits for no step and no peer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::handle::Consensus;
+use super::reclaiming::{Reclaimer, StepRequest};
+use super::space::plan::{self, Settings, Usage};
+use crate::env::files::Space;
+use crate::identity::NodeId;
+use crate::limits::{DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_LOOK_TIMEOUT};
+use crate::mvcc::State;
+use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
+use crate::storage::engine::RoundCost;
+use crate::supervisor::Task;
+
+/// The state of the task.
+struct Owner {
+    consensus: Consensus,
+    settings: Settings,
+    /// Asked between two steps, because the engine may answer only after one.
+    cost: Mutex<RoundCost>,
+    /// The result of the last measurement.
+    measured: Mutex<Result<(), String>>,
+}
+
+/// Runs until consensus ends. `requests` come from compaction.
+pub(super) async fn run(consensus: Consensus, settings: Settings, requests: mpsc::Receiver<StepRequest>) {
+    let owner = Owner { consensus, settings, cost: Mutex::default(), measured: Mutex::new(Ok(())) };
+    tokio::join!(owner.publish_plans(), owner.take_steps(requests), owner.keep_alarm());
+}
+
+impl Owner {
+    async fn publish_plans(&self) {
+        let (space, metrics) = (self.consensus.free_space(), self.consensus.metrics());
+        let mut abandoned = None;
+        loop {
+            let before = space.plan();
+            let plan = plan::plan(self.settings, &self.measure().await, &before, Instant::now());
+            space.plan.send_replace(plan);
+            let (free, needed) = plan.watched.unwrap_or_default();
+            metrics.disk_free_bytes.set(i64::try_from(free).unwrap_or(i64::MAX));
+            metrics.disk_needed_bytes.set(i64::try_from(needed).unwrap_or(i64::MAX));
+            metrics.reserve_file_bytes.set(i64::try_from(space.reserve.length()).unwrap_or(i64::MAX));
+            match plan.shortage {
+                same if same == before.shortage => {}
+                Some(shortage) => tracing::warn!(free, needed, "this member needs room: {shortage}"),
+                None => tracing::info!(free, needed, "the volume has enough room again"),
+            }
+            // A single measurement may count files that are being removed.
+            let open =
+                (plan.exhausted > 1).then(|| self.consensus.machine().with_state(State::restoring)).flatten();
+            if let Some((id, _)) = open.filter(|(id, _)| abandoned.replace(*id) != Some(*id)) {
+                self.consensus.abandon_for_room(id);
+            }
+            let pause = if plan.is_near { DISK_LOOK_INTERVAL_NEAR } else { DISK_LOOK_INTERVAL };
+            // No event announces that another program has taken or freed space.
+            let _ = timeout(pause, space.reserve.measurement_requested()).await;
+        }
+    }
+
+    /// Measures the volume. If that fails, its space is unknown.
+    async fn measure(&self) -> Usage {
+        let Self { consensus, settings, .. } = self;
+        let (space, machine, snapshots) =
+            (consensus.free_space(), consensus.machine(), consensus.snapshots());
+        let (links, other_content) = (snapshots.links(), machine.other_content_bytes());
+        let long_log = consensus.log().bytes().saturating_sub(2 * settings.segment);
+        let old_copy = if snapshots.is_linked() { 0 } else { snapshots.bytes() };
+        let mut usage = Usage {
+            proposed: space.proposed.load(Ordering::Relaxed),
+            space: Space::UNKNOWN,
+            reserve: space.reserve.length(),
+            is_drawn: space.reserve.is_drawn(),
+            store: machine.figures().stored_bytes,
+            copying: other_content,
+            // A snapshot in one file needs the room of a copy itself, so nothing can be reclaimed without that room.
+            reclaimable: if links { long_log + old_copy } else { 0 },
+            cost: *self.cost.lock(),
+            newest_segment: consensus.log().newest_segment_bytes(),
+            links,
+            is_held: snapshots.is_held(),
+            is_compacting: machine.figures().is_compacting(),
+            keeps_log_for_peer: consensus.keeps_log_for_peer(),
+            has_other_content: other_content > 0,
+            restore_waits: space.restore_waits.swap(false, Ordering::Relaxed),
+            has_refused_snapshot: snapshots.refused_index() > machine.applied().map(|id| id.index),
+        };
+        let (store, settings, unmeasured) = (Arc::clone(snapshots), *settings, usage);
+        let measured = consensus.blocking(move || {
+            usage.space = store.files().reserve().space()?;
+            // The files are listed only if their sizes can matter.
+            if usage.space.free < settings.floor(usage.space.total) + usage.store + long_log + store.bytes() {
+                usage.copying += store.files().copies_in_progress();
+                usage.reclaimable += if links { store.files().unshared_bytes() } else { 0 };
+                usage.reclaimable += store.replaced_copies_bytes();
+            }
+            std::io::Result::Ok(usage)
+        });
+        let measured = match timeout(DISK_LOOK_TIMEOUT, measured).await {
+            Ok(Ok(measured)) => measured.map_err(|error| format!("the free space cannot be read: {error}")),
+            Ok(Err(_)) | Err(_) => Err("the file system does not respond".into()),
+        };
+        *self.measured.lock() = measured.clone().map(drop);
+        measured.unwrap_or(unmeasured)
+    }
+
+    /// Adjusts the reserve file, and takes the steps that the plan or compaction asks for.
+    async fn take_steps(&self, mut requests: mpsc::Receiver<StepRequest>) {
+        let (consensus, space) = (&self.consensus, self.consensus.free_space());
+        let (duty, mut reclaimer) = (consensus.duty(Task::Space), Reclaimer::new(consensus));
+        let mut request: Option<StepRequest> = None;
+        loop {
+            let engine = consensus.machine().engine().clone();
+            // These calls fail only if the member stops.
+            *self.cost.lock() = consensus.blocking(move || engine.round_cost()).await.unwrap_or_default();
+            let (plan, reserve) = (space.next_plan().await, space.reserve.clone());
+            let resized =
+                consensus.blocking(move || reserve.resize(plan.reserve, plan.kept_from_snapshot)).await;
+            let resized = resized
+                .unwrap_or(Ok(()))
+                .map_err(|error| format!("the reserve file cannot be allocated: {error}"));
+            duty.ended(&self.measured.lock().clone().and(resized), DISK_LOOK_INTERVAL);
+            let has_freed = match (&request, plan.step) {
+                (Some(_), _) => reclaimer.take(plan.step_for_compaction, true).await,
+                (None, Some(step)) => reclaimer.take(step, false).await,
+                (None, None) => false,
+            };
+            // Compaction is gone if the member stops.
+            let _ = request.take().map(|request| request.send(has_freed));
+            let pause = async {
+                if !has_freed {
+                    sleep(DISK_LOOK_INTERVAL_NEAR).await;
+                    let due = space.wait_for(|plan| plan.step.is_some());
+                    let _ = timeout(DISK_LOOK_INTERVAL.saturating_sub(DISK_LOOK_INTERVAL_NEAR), due).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                Some(next) = requests.recv() => request = Some(next),
+                () = pause => {}
+            }
+        }
+    }
+
+    /// Tells the other voters while this one is short, and once afterwards. Their answers decide about its alarm.
+    async fn keep_alarm(&self) {
+        let (consensus, space) = (&self.consensus, self.consensus.free_space());
+        let (mine, alarms) = (consensus.id(), || consensus.machine().full_volumes());
+        let (mut was_short, mut earlier_answers) = (false, BTreeMap::new());
+        space.next_plan().await;
+        loop {
+            let voters =
+                consensus.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+            let mut others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
+            let shortage = space.plan().shortage;
+            let is_short = others.remove(&mine) && shortage.is_some();
+            let ask = |id| async move { Some((id, consensus.ask_condition(id).await?.is_short)) };
+            let asked = join_all(others.into_iter().filter(|_| is_short || was_short).map(ask)).await;
+            // The last round still counts, because a busy machine loses single answers.
+            let mut answers = std::mem::replace(&mut earlier_answers, asked.into_iter().flatten().collect());
+            answers.extend(&earlier_answers);
+            let has_room = |id| answers.get(&id) == Some(&false);
+            let is_needed = is_short && plan::stops_writes(&voters, &[mine].into(), has_room);
+            if is_needed != alarms().contains(&mine) {
+                self.set_alarm(mine, is_needed).await;
+            }
+            for member in alarms() {
+                if consensus.members_seen().is_some_and(|seen| !seen.answering.contains(&member)) {
+                    tracing::warn!(%member, "disarming the NOSPACE alarm of an unreachable member");
+                    self.set_alarm(member, false).await;
+                }
+            }
+            was_short = is_short;
+            // Other voters and clients change the alarms too.
+            let raised = alarms();
+            let changed = space.wait_for(|plan| plan.shortage != shortage || alarms() != raised);
+            let _ = timeout(DISK_LOOK_INTERVAL, changed).await;
+        }
+    }
+
+    async fn set_alarm(&self, member: NodeId, raised: bool) {
+        let alarm = Alarm { kind: AlarmKind::NoSpace, member };
+        match self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Disk, raised }).await {
+            Ok(_) if raised => {
+                let text =
+                    "the volume is short of room; the alarm NOSPACE is raised until a majority has room";
+                self.consensus.tell_no_space(text.into());
+            }
+            Ok(_) => {}
+            Err(error) => {
+                tracing::debug!(%error, %member, "the NOSPACE alarm was not changed; this will be retried");
+            }
+        }
+    }
+}
