@@ -98,7 +98,9 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
     let treat = |treatment: fn(u16) -> Treatment| short.iter().for_each(|pod| shared.treat(treatment(*pod)));
     write_ballast(caller, shared, full).await;
     if !minority.is_empty() {
-        minority.iter().for_each(|pod| shared.treat(Treatment::Fill(*pod)));
+        for pod in minority {
+            shared.treat(Treatment::Fill(*pod));
+        }
         // They measure, ask the other voters, and would raise the alarm.
         tokio::time::sleep(shared.ground.stretched(3 * limits::DISK_LOOK_INTERVAL)).await;
         let with_room: Vec<u16> = serving.iter().copied().filter(|pod| !minority.contains(pod)).collect();

@@ -187,6 +187,26 @@ pub(super) async fn a_store_ages_and_its_volume_fills(stage: &mut Stage) -> Chec
     Ok(())
 }
 
+pub(super) fn watched_volumes(setup: &mut Setup) {
+    setup.plan.upkeep = true;
+    setup.plan.tuning.maintenance.disk_reserve_bytes = 16 << 10;
+}
+
+pub(super) fn five_watched_volumes(setup: &mut Setup) {
+    setup.plan.size = 5;
+    watched_volumes(setup);
+}
+
+/// The audit fills the volumes.
+pub(super) async fn three_voters_write_while_two_have_room(stage: &mut Stage) -> Checked {
+    stage.roles::<3>().await.map(drop)
+}
+
+/// The audit fills the volumes.
+pub(super) async fn five_voters_write_while_three_have_room(stage: &mut Stage) -> Checked {
+    stage.roles::<5>().await.map(drop)
+}
+
 pub(super) fn spoiled_store(setup: &mut Setup) {
     (setup.plan.upkeep, setup.plan.spoiled) = (true, Some(1));
     setup.plan.tuning.maintenance.disk_reserve_bytes = 16 << 10;

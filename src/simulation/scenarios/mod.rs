@@ -197,6 +197,8 @@ scenarios! {
         Planted(Bug::FillUnnoticed) => "owes a refusal",
         Planted(Bug::AlarmStays) => "every volume has had room for long",
     ]
+    disks::three_voters_write_while_two_have_room(disks::watched_volumes) []
+    disks::five_voters_write_while_three_have_room(disks::five_watched_volumes) []
     disks::one_store_differs(disks::spoiled_store) [
         Planted(Bug::CorruptUntold) => "owes the alarm CORRUPT",
         Planted(Bug::CorruptMisnamed) => "is wrong, and the alarms are",
