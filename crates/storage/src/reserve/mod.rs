@@ -130,7 +130,8 @@ impl Reserve {
             root: root.to_owned(),
             file: Mutex::default(),
             length: AtomicU64::new(0),
-            kept: AtomicU64::new(u64::MAX),
+            // The most that the default settings keep, for a transfer that begins before the first measurement.
+            kept: AtomicU64::new(limits::DISK_RESERVE_BYTES + 2 * limits::LOG_SEGMENT_BYTES),
             promise: Mutex::default(),
             changes: RwLock::default(),
             is_enabled: AtomicBool::new(false),
@@ -255,10 +256,10 @@ impl Reserve {
     /// last free space only to get back what writes have drawn. A peer's snapshot may use all of it but `kept` bytes.
     pub fn resize(&self, size: u64, kept: u64) -> io::Result<()> {
         let Shared { files, root, length, .. } = &*self.0;
+        self.0.kept.store(kept, Ordering::Relaxed);
         let Some(_promise) = self.0.promise.try_lock() else { return Ok(()) };
         let size = if self.0.is_enabled.load(Ordering::Relaxed) { size } else { 0 };
         let mut file = self.0.file.lock();
-        self.0.kept.store(kept, Ordering::Relaxed);
         if let Some(longer) = file.as_ref().filter(|_| size < self.length()) {
             longer.set_length(size)?;
             length.store(size, Ordering::Relaxed);
