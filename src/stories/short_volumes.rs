@@ -114,6 +114,25 @@ async fn no_write_fails_while_the_leader_runs_out_of_inodes() {
 }
 
 #[apply(story!)]
+async fn a_short_leader_hands_over_to_a_voter_with_room() {
+    let (cluster, members) = start(5).await;
+    leave(&cluster, &members[1..2], LITTLE).await;
+    assert_eq!(cluster.leader().await, members[0]);
+    leave(&cluster, &members[..1], LITTLE).await;
+    let successor = cluster.leader().await;
+    assert!(members[2..].contains(&successor), "member {successor} of {members:?} leads");
+    assert_writes(&cluster, &members, true).await;
+
+    // Without a voter that has room, the leadership stays where it is.
+    leave(&cluster, &members, LITTLE).await;
+    let changes = || cluster.node(successor).metrics().leader_changes.get();
+    let before = changes();
+    advance(3 * crate::limits::SHORTAGE_PAUSE).await;
+    assert_eq!(changes(), before);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn the_leader_refuses_writes_before_the_short_voter_has_missed_a_silent_one() {
     let (cluster, members) = start(3).await;
     cluster.isolate(members[1]);

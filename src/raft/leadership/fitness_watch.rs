@@ -131,8 +131,8 @@ impl Consensus {
 
     /// `began` has the time at which the last attempt for each cause began.
     fn observe_leadership(&self, request: Option<StepDown>, began: &BTreeMap<Cause, Instant>) -> Leadership {
-        // No member reports that it is short of space.
-        let shortage = Shortage::default();
+        let space = self.free_space();
+        let shortage = Shortage { is_short: space.is_short(), voters: space.short_voters() };
         let is_stalled = self.inner.findings.borrow().is_stalled;
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();
