@@ -126,8 +126,8 @@ fn next(
                 .zone
                 .as_ref()
                 .is_some_and(|zone| status.preferred_leader_zones.contains(zone));
-            // A leader without its key for backups would hand over again.
-            is_in_zone && status.backup_key_error.is_none()
+            // A leader without its key for backups, or short of space, would hand over again.
+            is_in_zone && status.backup_key_error.is_none() && status.disk.shortage.is_none()
         })
     };
     let has_root_password = |id: &NodeId| {
@@ -178,5 +178,17 @@ mod tests {
         assert_eq!(zones, [Some("listed"), Some("own"), None, Some("listed"), Some("last")]);
         assert_eq!(survey.well, [id(0)].into());
         assert!(survey.self_preferred.is_empty(), "an older status has no preferred zones");
+    }
+
+    #[test]
+    fn a_member_that_is_short_of_space_is_no_preferred_leader() {
+        let id = |ordinal| NodeId::new(ordinal, 1);
+        let membership = Membership { configs: vec![vec![id(0), id(1)]], members: Vec::new() };
+        let status =
+            |disk| json!({ "disk": disk, "location": { "zone": "a" }, "preferredLeaderZones": ["a"] });
+        let statuses = [status(json!({})), status(json!({ "shortage": "bytes" }))];
+        let statuses = (0..).zip(statuses.iter().filter_map(MemberStatus::of)).collect();
+        let survey = next(&Survey::default(), &membership, &statuses, &BTreeMap::new());
+        assert_eq!(survey.self_preferred, [id(0)].into());
     }
 }
