@@ -24,6 +24,8 @@ pub(super) enum Source {
 pub(super) enum Listing {
     /// No list has ended yet.
     Pending,
+    /// The first list takes long, and goes on.
+    Slow,
     /// The reason.
     Failed(String),
     NoBackups,
@@ -61,28 +63,29 @@ impl FirstStart {
     /// Returns why the founders must wait.
     pub(super) fn obstacle(&self, listing: &Listing) -> Option<Obstacle> {
         let folder = &self.folder;
-        let unlisted = format!("the list of its own backups in {folder}");
+        let list = format!("the list of its own backups in {folder}");
         let (differences, cures): (Vec<_>, Vec<_>) = self.differences().into_iter().unzip();
         let another_folder = "or give all members another folder as --backup-to";
+        let unlisted = |reason: &str| Objection {
+            waiting_for: format!(
+                "{list}, which may hold later writes and higher revisions of a lost cluster: {reason}"
+            ),
+            hint: format!("correct the access to that folder, or create it if it is new; {another_folder}"),
+        };
         match listing {
             _ if self.is_exempt() => None,
             Listing::NoBackups => None,
-            Listing::Pending => {
-                Some(Obstacle::Firm(Objection { waiting_for: unlisted, hint: String::new() }))
+            Listing::Pending => Some(Obstacle::Firm(Objection { waiting_for: list, hint: String::new() })),
+            // A seed jumps above the folder's revisions, so it waits for a list that may still come.
+            Listing::Slow if matches!(self.source, Source::Nothing) => {
+                Some(Obstacle::Overrulable(unlisted("it has not answered yet")))
             }
-            Listing::Failed(reason) => {
-                let objection = Objection {
-                    waiting_for: format!("{unlisted}, which may hold a lost cluster: {reason}"),
-                    hint: format!(
-                        "correct the access to that folder, or create it if it is new; {another_folder}"
-                    ),
-                };
-                Some(match self.source {
-                    // No command replaces a seed that cannot be fetched.
-                    Source::OwnFolder => Obstacle::Firm(objection),
-                    Source::Nothing | Source::Elsewhere(_) => Obstacle::Overrulable(objection),
-                })
+            Listing::Slow => Some(Obstacle::Firm(unlisted("it has not answered yet"))),
+            // No command replaces a seed that cannot be fetched.
+            Listing::Failed(reason) if matches!(self.source, Source::OwnFolder) => {
+                Some(Obstacle::Firm(unlisted(reason)))
             }
+            Listing::Failed(reason) => Some(Obstacle::Overrulable(unlisted(reason))),
             Listing::Backups { .. } if differences.is_empty() => None,
             Listing::Backups { revision, millis } => Some(Obstacle::Overrulable(Objection {
                 waiting_for: format!(
@@ -151,21 +154,31 @@ mod tests {
     #[test]
     fn members_start_only_beside_no_backups_or_from_the_newest_state() {
         use Source::{Nothing, OwnFolder};
-        let folders = [Listing::NoBackups, BACKUPS, Listing::Failed("denied".into()), Listing::Pending];
+        let folders =
+            [Listing::NoBackups, BACKUPS, Listing::Failed("denied".into()), Listing::Slow, Listing::Pending];
         // `ask`: they wait until `setstone bootstrap`. `wait`: that command does not help.
         for (start, expected) in [
-            (start(OwnFolder, |_| ()), ["start", "start", "wait", "wait"]),
-            (start(OwnFolder, |seeding| seeding.may_be_empty = true), ["start", "start", "wait", "wait"]),
-            (start(OwnFolder, |seeding| seeding.jumps = Some(true)), ["start", "start", "wait", "wait"]),
-            (start(OwnFolder, |seeding| seeding.jumps = Some(false)), ["start", "ask", "wait", "wait"]),
-            (start(OwnFolder, earlier), ["start", "ask", "wait", "wait"]),
-            (start(OwnFolder, one_history), ["start", "ask", "wait", "wait"]),
-            (start(Nothing, |_| ()), ["start", "ask", "ask", "wait"]),
-            (start(file(), |_| ()), ["start", "ask", "ask", "wait"]),
-            (start(file(), |seeding| seeding.may_be_empty = true), ["start", "ask", "ask", "wait"]),
-            (start(Nothing, |seeding| seeding.is_standby = true), ["start"; 4]),
-            (start(file(), |seeding| seeding.is_standby = true), ["start"; 4]),
-            (start(file(), |seeding| seeding.is_takeover = true), ["start"; 4]),
+            (start(OwnFolder, |_| ()), ["start", "start", "wait", "wait", "wait"]),
+            (
+                start(OwnFolder, |seeding| seeding.may_be_empty = true),
+                ["start", "start", "wait", "wait", "wait"],
+            ),
+            (
+                start(OwnFolder, |seeding| seeding.jumps = Some(true)),
+                ["start", "start", "wait", "wait", "wait"],
+            ),
+            (
+                start(OwnFolder, |seeding| seeding.jumps = Some(false)),
+                ["start", "ask", "wait", "wait", "wait"],
+            ),
+            (start(OwnFolder, earlier), ["start", "ask", "wait", "wait", "wait"]),
+            (start(OwnFolder, one_history), ["start", "ask", "wait", "wait", "wait"]),
+            (start(Nothing, |_| ()), ["start", "ask", "ask", "ask", "wait"]),
+            (start(file(), |_| ()), ["start", "ask", "ask", "wait", "wait"]),
+            (start(file(), |seeding| seeding.may_be_empty = true), ["start", "ask", "ask", "wait", "wait"]),
+            (start(Nothing, |seeding| seeding.is_standby = true), ["start"; 5]),
+            (start(file(), |seeding| seeding.is_standby = true), ["start"; 5]),
+            (start(file(), |seeding| seeding.is_takeover = true), ["start"; 5]),
         ] {
             let found = folders.each_ref().map(|listing| match start.obstacle(listing) {
                 None => "start",

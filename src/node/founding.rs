@@ -108,7 +108,7 @@ impl OwnBackups {
             } else {
                 // The list goes on, because a large folder may need longer.
                 if let listing @ Listing::Pending = &mut self.latest.lock().listing {
-                    *listing = Listing::Failed("it has not answered yet".into());
+                    *listing = Listing::Slow;
                 }
                 list.await
             };
