@@ -54,10 +54,13 @@ pub(super) struct FirstStart {
 }
 
 impl FirstStart {
-    /// Returns whether the folder has no say. A standby takes no writes, and an operator has put the files of an etcd into
-    /// the data directory.
+    /// Returns whether the folder has no say. A new standby takes no writes, and an operator has put the files of an etcd
+    /// into the data directory.
     pub(super) fn is_exempt(&self) -> bool {
-        self.seeding.is_standby || self.seeding.is_takeover
+        // The role stays in the settings of a promoted standby, and its uploads would make the past the folder's newest state.
+        let returns_to_past =
+            matches!(self.source, Source::OwnFolder) && self.seeding.wanted != Wanted::default();
+        self.seeding.is_standby && !returns_to_past || self.seeding.is_takeover
     }
 
     /// Returns why the founders must wait.
@@ -147,6 +150,11 @@ mod tests {
         seeding.wanted.at = Some(At::Revision(3));
     }
 
+    fn earlier_standby(seeding: &mut Seeding) {
+        earlier(seeding);
+        seeding.is_standby = true;
+    }
+
     fn one_history(seeding: &mut Seeding) {
         seeding.wanted.only = Some(Only { cluster: ClusterId(1), timeline: None });
     }
@@ -178,6 +186,8 @@ mod tests {
             (start(file(), |seeding| seeding.may_be_empty = true), ["start", "ask", "ask", "wait", "wait"]),
             (start(Nothing, |seeding| seeding.is_standby = true), ["start"; 5]),
             (start(file(), |seeding| seeding.is_standby = true), ["start"; 5]),
+            (start(OwnFolder, |seeding| seeding.is_standby = true), ["start"; 5]),
+            (start(OwnFolder, earlier_standby), ["start", "ask", "wait", "wait", "wait"]),
             (start(file(), |seeding| seeding.is_takeover = true), ["start"; 5]),
         ] {
             let found = folders.each_ref().map(|listing| match start.obstacle(listing) {
