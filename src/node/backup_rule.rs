@@ -116,7 +116,11 @@ impl FirstStart {
         let Wanted { at, only } = self.seeding.wanted;
         let settings = [
             (at.is_some(), "take a chosen time or revision", "--seed-at"),
-            (only.is_some(), "take a chosen history", "--seed-cluster"),
+            (
+                only.is_some(),
+                "take a chosen history",
+                "--seed-cluster, unless the folder has several histories",
+            ),
             // Clients may have seen revisions that were never uploaded.
             (self.seeding.jumps == Some(false), "give out revisions again", "--seed-revision keep"),
         ];

@@ -140,7 +140,11 @@ impl Base {
     ) -> StarterConfig {
         let (Self { config, place, .. }, size) = (self, size_keeper.size.subscribe());
         StarterConfig {
-            own: Own { has_root_password: config.root_password_file.is_some(), ..place.own.clone() },
+            own: Own {
+                has_root_password: config.root_password_file.is_some(),
+                has_backup_folder: config.tuning.maintenance.backups.is_some(),
+                ..place.own.clone()
+            },
             expected: place.expected,
             named: place.named.clone(),
             outlook: Outlook {

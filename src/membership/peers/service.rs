@@ -190,6 +190,7 @@ impl Membership for MembershipService {
             connected: self.book.as_ref().map_or_default(|book| wire::whereabouts(book.connected())),
             token: self.own.token.clone(),
             has_root_password: self.own.has_root_password,
+            has_backup_folder: self.own.has_backup_folder,
         }))
     }
 

@@ -115,6 +115,7 @@ pub(in crate::membership) fn described(response: peer::DescribeResponse) -> Resu
         member_name: response.member_name,
         client_urls: response.client_urls,
         has_root_password: response.has_root_password,
+        has_backup_folder: response.has_backup_folder,
     })
 }
 

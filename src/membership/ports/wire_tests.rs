@@ -6,6 +6,7 @@ fn full() -> Described {
     let id = NodeId::new(2, 31);
     Described {
         has_root_password: true,
+        has_backup_folder: true,
         disk: Disk {
             what: What::Member,
             ordinal: 2,
@@ -42,6 +43,7 @@ fn full() -> Described {
 fn response(of: &Described) -> peer::DescribeResponse {
     peer::DescribeResponse {
         has_root_password: of.has_root_password,
+        has_backup_folder: of.has_backup_folder,
         objection: None,
         pod: "s-2.p".into(),
         description: Some(description(&of.disk, of.consensus.as_ref())),

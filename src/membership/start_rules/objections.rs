@@ -4,27 +4,43 @@
 
 use super::recovery::{Site, pod_name};
 use crate::membership::values::action::Action;
-use crate::membership::values::answers::Answers;
+use crate::membership::values::answers::{Answers, Described};
 use crate::membership::values::objection::{Objection, Obstacle};
 use crate::membership::values::own::Own;
-use crate::membership::values::text::{list, shell_word};
+use crate::membership::values::text::shell_word;
 
-/// Objects if only other founders have a root password. The lowest founder alone writes the first state, which would
-/// then be open to every client.
-pub(in crate::membership) fn lacking_password(own: &Own, answers: &Answers) -> Option<Obstacle> {
-    let protected = answers.described().filter(|(_, _, described)| described.has_root_password);
-    let names: Vec<_> = protected.map(|(name, _, _)| name).collect();
-    (!own.has_root_password && !names.is_empty()).then(|| {
-        Obstacle::Firm(Objection {
+const STILL_REQUESTED: &str = "`setstone bootstrap` was run and still counts, also with other settings, until the file `request` leaves the data directory";
+
+/// Objects to each protecting setting that only other founders have. The lowest founder alone writes the first state, so
+/// theirs would have no effect on it.
+pub(in crate::membership) fn lacking_settings(own: &Own, answers: &Answers) -> Vec<Obstacle> {
+    let others_have =
+        |has: fn(&Described) -> bool| answers.described().any(|(_, _, described)| has(described));
+    let mut obstacles = Vec::new();
+    if !own.has_root_password && others_have(|other| other.has_root_password) {
+        obstacles.push(Obstacle::Firm(Objection {
             waiting_for: format!(
-                "a root password at {}: without one it would create a cluster without authentication, which the \
-                 founders with a root password refuse ({})",
-                own.name,
-                list(&names)
+                "a root password at {}: other founders have one, and refuse a cluster without authentication",
+                label(own)
             ),
             hint: "give all members the same --root-password-file".into(),
-        })
-    })
+        }));
+    }
+    if !own.has_backup_folder && others_have(|other| other.has_backup_folder) {
+        obstacles.push(Obstacle::Overrulable(Objection {
+            waiting_for: format!(
+                "a folder of backups at {}: other founders have one, which may hold a lost cluster",
+                label(own)
+            ),
+            hint: "give all members the same --backup-to and --seed".into(),
+        }));
+    }
+    obstacles
+}
+
+/// Returns the name and the address by which an operator knows a member.
+fn label(own: &Own) -> String {
+    format!("{} ({})", own.member_name, own.peer_address)
 }
 
 /// Returns the obstacle of a pod that waits only because no operator has requested the bootstrap.
@@ -33,13 +49,16 @@ pub(in crate::membership) fn lacking_request(action: &Action) -> Option<Obstacle
     Some(Obstacle::Overrulable(Objection { waiting_for, hint: hint.unwrap_or_default() }))
 }
 
-/// Returns the command that overrules the member `name`; `None` if it has no directory to take the request.
-pub(in crate::membership) fn command(name: &str, site: &Site) -> Option<String> {
+/// Returns the command that overrules this member; `None` if it has no directory to take the request.
+pub(in crate::membership) fn command(own: &Own, site: &Site) -> Option<String> {
     match site {
-        Site::Pod => Some(format!("`kubectl exec {} -- setstone bootstrap --yes`", pod_name(name))),
+        Site::Pod => Some(format!("`kubectl exec {} -- setstone bootstrap --yes`", pod_name(&own.name))),
         Site::Machine(directory) => {
             let directory = shell_word(&directory.as_ref()?.to_string_lossy());
-            Some(format!("`setstone bootstrap --yes --data-dir {directory}` on the machine of {name}"))
+            Some(format!(
+                "`setstone bootstrap --yes --data-dir {directory}` on the machine of {}",
+                label(own)
+            ))
         }
     }
 }
@@ -66,6 +85,9 @@ pub(in crate::membership) fn joined(
     let reasons: Vec<_> = standing.iter().map(|objection| objection.waiting_for.as_str()).collect();
     let mut hints: Vec<_> = standing.iter().map(|objection| objection.hint.clone()).collect();
     hints.retain(|hint| !hint.is_empty());
+    if is_requested && !hints.is_empty() {
+        hints.push(STILL_REQUESTED.into());
+    }
     hints
         .extend(last_resort.map(|command| {
             format!("to create this cluster all the same, and delete nothing, run {command}")
@@ -89,15 +111,21 @@ mod tests {
 
     #[test]
     fn the_command_fits_the_place_of_the_member() {
+        let own = Own {
+            name: "s-0.peers".into(),
+            member_name: "a".into(),
+            peer_address: "10.0.0.1:2380".into(),
+            ..Own::default()
+        };
         for (site, expected) in [
             (Site::Pod, Some("`kubectl exec s-0 -- setstone bootstrap --yes`")),
             (
                 Site::Machine(Some("/a b".into())),
-                Some("`setstone bootstrap --yes --data-dir '/a b'` on the machine of s-0.peers"),
+                Some("`setstone bootstrap --yes --data-dir '/a b'` on the machine of a (10.0.0.1:2380)"),
             ),
             (Site::Machine(None), None),
         ] {
-            assert_eq!(command("s-0.peers", &site).as_deref(), expected);
+            assert_eq!(command(&own, &site).as_deref(), expected);
         }
     }
 
@@ -112,7 +140,10 @@ mod tests {
         let hints = "scale; set it; to create this cluster all the same, and delete nothing, run X";
         assert_eq!(joined(all.clone(), false, Some("X")), Some(objection(reasons, hints)));
         assert_eq!(joined(all.clone(), false, None), Some(objection(reasons, "scale; set it")));
-        assert_eq!(joined(all, true, Some("X")), Some(objection("a list; and for a password", "set it")));
+        assert_eq!(
+            joined(all, true, Some("X")),
+            Some(objection("a list; and for a password", &format!("set it; {STILL_REQUESTED}")))
+        );
         assert_eq!(joined(vec![Obstacle::Overrulable(objection("claims", ""))], true, Some("X")), None);
     }
 }

@@ -40,7 +40,7 @@ use crate::membership::values::action::{Action, Founder};
 use crate::membership::values::answers::Answers;
 use crate::membership::values::disk::{Disk, What};
 use crate::membership::values::facts::{Desired, Facts};
-use crate::membership::values::objection::Objection;
+use crate::membership::values::objection::{Objection, Obstacle};
 use crate::membership::values::own::Own;
 use crate::membership::values::text::list;
 
@@ -303,13 +303,14 @@ impl Starter {
         waits: impl Iterator<Item = &'a Action>,
         is_requested: bool,
     ) -> Option<Objection> {
-        let mut obstacles = Vec::from_iter(objections::lacking_password(&self.own, answers));
+        let mut obstacles = objections::lacking_settings(&self.own, answers);
         obstacles.extend(waits.filter_map(objections::lacking_request));
         obstacles.extend(self.founding_check.iter().flat_map(|check| check.obstacles()));
-        let command = self.local.directory().and(objections::command(&self.own.name, &self.site));
+        let command = self.local.directory().and(objections::command(&self.own, &self.site));
+        let joined = |obstacles| objections::joined(obstacles, is_requested, command.as_deref());
         // The seed is fetched last, so that it is not older than the operator's decision.
-        objections::joined(obstacles, is_requested, command.as_deref())
-            .or_else(|| self.founding_check.as_ref()?.missing_seed())
+        joined(obstacles)
+            .or_else(|| joined(vec![Obstacle::Firm(self.founding_check.as_ref()?.missing_seed()?)]))
     }
 
     /// Returns the step of `node` that carries out an action. Closes the lock if this process is about to

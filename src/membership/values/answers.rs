@@ -34,6 +34,8 @@ pub struct Described {
     pub client_urls: Vec<String>,
     /// Whether the pod's settings have a root password.
     pub has_root_password: bool,
+    /// Whether they have a folder for backups.
+    pub has_backup_folder: bool,
 }
 
 impl Described {

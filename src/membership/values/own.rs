@@ -25,6 +25,8 @@ pub struct Own {
     pub token: String,
     /// Whether this pod's settings have a root password.
     pub has_root_password: bool,
+    /// Whether they have a folder for backups.
+    pub has_backup_folder: bool,
 }
 
 impl Own {
@@ -55,6 +57,7 @@ impl Own {
             reachable_at: ip.map(|ip| SocketAddr::new(ip, own.port)),
             token: String::new(),
             has_root_password: false,
+            has_backup_folder: false,
         }
     }
 }

@@ -110,7 +110,8 @@ async fn a_request_replaces_no_missing_seed_and_outlasts_a_restart() {
     for member in 0..3 {
         let status = cluster.status(member);
         assert!(!status.serving && status.start.decided.contains("its seed"), "{:?}", status.start);
-        assert_eq!(status.start.hint.as_deref(), Some("correct --seed, or the access to it"));
+        let hint = status.start.hint.unwrap();
+        assert!(hint.starts_with("correct --seed") && hint.contains("still counts"), "{hint}");
     }
     cluster.crash(0).await;
     save_to_other_folder(&folder).await;
@@ -119,6 +120,23 @@ async fn a_request_replaces_no_missing_seed_and_outlasts_a_restart() {
     advance(LONG).await;
     let request = std::path::Path::new("/data").join(REQUEST_FILE);
     assert!(!crate::env::Files::exists(&cluster.hosts[0].files, &request).unwrap());
+}
+
+#[apply(story!)]
+async fn members_wait_if_only_the_lowest_lacks_the_folder() {
+    let folder = after_total_loss().await;
+    let mut cluster = folder.prepare(3, seeded);
+    let complete = cluster.configs[0].clone();
+    (cluster.configs[0].tuning.maintenance.backups, cluster.configs[0].seed) = (None, None);
+    for member in 0..3 {
+        cluster.launch(member).await;
+    }
+    advance(LONG).await;
+    assert!(cluster.status(2).start.hint.expect("it has started").contains("the same --backup-to"));
+    cluster.stop(0).await;
+    cluster.configs[0] = complete;
+    cluster.start_again(0).await;
+    assert_eq!(value(&cluster).await.as_deref(), Some("newest"));
 }
 
 #[apply(story!)]

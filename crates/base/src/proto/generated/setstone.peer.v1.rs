@@ -491,6 +491,9 @@ pub struct DescribeResponse {
     /// Whether the answering pod has a root password. The lowest founder then needs one too.
     #[prost(bool, tag = "9")]
     pub has_root_password: bool,
+    /// Whether the answering pod has a folder for backups, which the lowest founder must then check.
+    #[prost(bool, tag = "10")]
+    pub has_backup_folder: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Objection {
