@@ -73,8 +73,8 @@ impl Uploading {
             return Ok(None);
         }
         // A plain backup that the folder refuses for good, as after a change of its own key, needs a successor.
-        let (listed, own) = (self.folder.outline().await?, self.world.form(&self.folder.place));
-        Ok(unread.into_iter().find(|name| looks_encrypted(&listed, name, own)))
+        let listed = self.folder.outline().await?;
+        Ok(unread.into_iter().find(|name| looks_encrypted(&listed, name)))
     }
 
     /// Keeps the status current, and hands the lead over while this member cannot encrypt, until consensus ends.

@@ -290,8 +290,8 @@ async fn a_member_without_a_key_uploads_nothing_although_it_cannot_read_the_newe
         if !has_note {
             remove_form_note(&folder).await;
         }
-        // With compression, only the note can tell.
-        cluster.configs[0].internal.keeping.compresses = has_note;
+        // Its own backups would look the same in a listing.
+        cluster.configs[0].internal.keeping.compresses = true;
         folder.make_unreadable(true);
         let objects = folder.sizes("");
         restart_without_key(&mut cluster, 0, "s3://backups/production").await;

@@ -27,14 +27,15 @@ pub fn missing_note(catalog: &Catalog, own: Form) -> Option<Note> {
 }
 
 /// Returns whether a member without a key must take the newest backup, which it cannot read, for encrypted.
-pub fn looks_encrypted(catalog: &Catalog, newest: &Name, own: Form) -> bool {
+pub fn looks_encrypted(catalog: &Catalog, newest: &Name) -> bool {
     if let Some(note) = catalog.form {
         return note.is_encrypted;
     }
-    // Before version 0.9.0, members wrote no note. A backup without the size of a database is compressed or encrypted.
+    // Before version 0.9.0, members wrote no note. A backup without the size of a database is compressed or
+    // encrypted, and a doubt must not end in plain text.
     let name = newest.to_string();
     let is_packed = |bytes: u64| bytes > DIGEST_BYTES && bytes % SECTOR != DIGEST_BYTES;
-    own == Form::Plain && catalog.files.iter().any(|file| file.name == name && is_packed(file.bytes))
+    catalog.files.iter().any(|file| file.name == name && is_packed(file.bytes))
 }
 
 #[cfg(test)]
@@ -59,19 +60,20 @@ mod tests {
 
     #[test]
     fn the_newest_note_tells_the_form_and_without_one_the_size() {
-        for (bytes, notes, own, is_encrypted) in [
-            (DATABASE, &["n1.encrypted"][..], Plain, true),
-            (PACKED, &["n1.encrypted"], Compressed, true),
-            (PACKED, &["n1.plain"], Plain, false),
-            (PACKED, &["n10.plain", "n9.encrypted"], Plain, false),
-            (PACKED, &["n2.encrypted", "n2.plain"], Plain, true),
-            (DATABASE, &[], Plain, false),
-            (0, &[], Plain, false),
-            (PACKED, &[], Plain, true),
-            (PACKED, &[], Compressed, false),
+        for (bytes, notes, is_encrypted) in [
+            (DATABASE, &["n1.encrypted"][..], true),
+            (PACKED, &["n1.plain"], false),
+            (PACKED, &["n10.plain", "n9.encrypted"], false),
+            (PACKED, &["n2.encrypted", "n2.plain"], true),
+            (DATABASE, &[], false),
+            (0, &[], false),
+            (PACKED, &[], true),
         ] {
-            let found = looks_encrypted(&folder(bytes, notes), &NEWEST, own);
-            assert_eq!(found, is_encrypted, "{bytes} bytes, {notes:?}, {own:?}");
+            assert_eq!(
+                looks_encrypted(&folder(bytes, notes), &NEWEST),
+                is_encrypted,
+                "{bytes} bytes, {notes:?}"
+            );
         }
     }
 
