@@ -56,7 +56,9 @@ fn places(local: &Local) -> Places {
 pub(crate) async fn destination(places: &Places, place: &Place) -> Result<Place, Error> {
     let place = place.with_encryption(place.is_encrypted() || places.key_names().is_some());
     places.check_keys(&place).await.map_err(|error| of_place(&error))?;
-    places.file_for(&place, SystemClock.unix_millis()).await.map_err(|error| of_place(&error))
+    folder::manual_file(places, &place, SystemClock.unix_millis(), false)
+        .await
+        .map_err(|error| of_place(&error))
 }
 
 async fn backup(local: &Local, place: &Place) -> Result<i64, Error> {

@@ -39,6 +39,15 @@ fn half_of_the_setting_is_refused() {
 }
 
 #[test]
+fn a_save_without_a_key_puts_no_plain_text_into_an_encrypted_folder() {
+    let folder = Folder::new();
+    let member = encrypting_member(&folder, &key_file(folder.beside("keys")));
+    until("the note", || Path::new(&folder.path).join("lineage/n1.encrypted").exists().then_some(()));
+    assert_fails(&member.run(&["snapshot", "save", &folder.path]), 1, "--backup-key-file");
+    assert_eq!(code(&member.run(&["snapshot", "save", &folder.path, "--plain"])), 0);
+}
+
+#[test]
 fn save_encrypts_with_a_key_unless_it_is_told_otherwise() {
     let (folder, member) = (Folder::new(), Member::start(&["--memory"]));
     let (keys, file) = (key_file(folder.beside("keys")), folder.beside("backup"));

@@ -54,7 +54,7 @@ pub use history::History;
 pub use ledger::Ledger;
 pub use lineage::Lineage;
 pub use replay::read_exactly;
-pub use requests::Folder;
+pub use requests::{Folder, manual_file};
 pub use saved::Saved;
 pub use saved::existing;
 pub use times::RestorableRange;

@@ -34,6 +34,27 @@ pub(super) fn refused(place: &Place, reason: impl Into<String>) -> PlaceError {
     PlaceError { place: place.to_string(), reason: reason.into(), remedy: Remedy::Change }
 }
 
+/// Returns the file that a manual backup to `place` becomes. Refuses plain text in a folder whose members encrypt, unless the
+/// user has asked for it with `is_plain_wanted`.
+pub async fn manual_file(
+    places: &Places,
+    place: &Place,
+    unix_millis: u64,
+    is_plain_wanted: bool,
+) -> Result<Place, PlaceError> {
+    let file = places.file_for(place, unix_millis).await?;
+    if file != *place && !place.is_encrypted() && !is_plain_wanted {
+        // Credentials that only write show nothing.
+        let listed = Folder { places: places.clone(), place: place.clone() }.outline().await;
+        if listed.is_ok_and(|catalog| catalog.form.is_some_and(|note| note.is_encrypted)) {
+            let why = "the backups in this folder are encrypted, and this one would be plain text. Name the key file, as \
+                       with --backup-key-file";
+            return Err(refused(place, why));
+        }
+    }
+    Ok(file)
+}
+
 /// A folder of backups.
 #[derive(Clone, Debug)]
 pub struct Folder {
