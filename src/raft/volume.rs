@@ -1,7 +1,7 @@
 //! The task that owns this member's volume (`docs/design/space.md`). It measures and publishes the plan, keeps the reserve
 //! file, reclaims space, and raises the alarm. These are three loops, so measuring waits for no step and no peer.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -151,34 +151,26 @@ impl Owner {
         }
     }
 
-    /// Tells the other voters while this one is short, and once afterwards. Their answers decide about its alarm.
+    /// Tells the other voters while this one is short, and once afterwards. Keeps the alarms of volumes current.
     async fn keep_alarm(&self) {
         let (consensus, space) = (&self.consensus, self.consensus.free_space());
         let (mine, alarms) = (consensus.id(), || consensus.machine().full_volumes());
-        let (mut was_short, mut earlier_answers) = (false, BTreeMap::new());
+        let mut was_short = false;
         space.next_plan().await;
         loop {
-            let voters =
-                consensus.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
-            let mut others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
+            let mut others: BTreeSet<NodeId> =
+                consensus.raft().metrics().borrow_watched().membership_config.voter_ids().collect();
             let shortage = space.plan().shortage;
             let is_short = others.remove(&mine) && shortage.is_some();
-            let ask = |id| async move { Some((id, consensus.ask_condition(id).await?.is_short)) };
-            let asked = join_all(others.into_iter().filter(|_| is_short || was_short).map(ask)).await;
-            // The last round still counts, because a busy machine loses single answers.
-            let mut answers = std::mem::replace(&mut earlier_answers, asked.into_iter().flatten().collect());
-            answers.extend(&earlier_answers);
-            let has_room = |id| answers.get(&id) == Some(&false);
-            let is_needed = is_short && plan::stops_writes(&voters, &[mine].into(), has_room);
-            if is_needed != alarms().contains(&mine) {
-                self.set_alarm(mine, is_needed).await;
-            }
-            for member in alarms() {
-                if consensus.members_seen().is_some_and(|seen| !seen.answering.contains(&member)) {
-                    tracing::warn!(%member, "disarming the NOSPACE alarm of an unreachable member");
-                    self.set_alarm(member, false).await;
+            let told = others.into_iter().filter(|_| is_short || was_short);
+            let report = join_all(told.map(|id| consensus.ask_condition(id)));
+            let decide = async {
+                if !is_short && alarms().contains(&mine) {
+                    self.set_alarm(mine, false).await;
                 }
-            }
+                self.decide_alarms(is_short).await;
+            };
+            tokio::join!(report, decide);
             was_short = is_short;
             // Other voters and clients change the alarms too.
             let raised = alarms();
@@ -187,13 +179,32 @@ impl Owner {
         }
     }
 
+    /// On the leader: keeps the alarms of the short voters raised while no majority has room. A short voter cannot do that
+    /// itself, because it may apply no entries, or miss a peer that the leader reaches.
+    async fn decide_alarms(&self, is_short: bool) {
+        let (consensus, space) = (&self.consensus, self.consensus.free_space());
+        let Some(seen) = consensus.members_seen() else { return };
+        let mut short = space.short_voters();
+        short.extend(is_short.then(|| consensus.id()));
+        let stops_writes = space.stops_writes(&consensus.inner.liveness);
+        let raised: BTreeSet<NodeId> = consensus.machine().full_volumes().into_iter().collect();
+        for member in &short | &raised {
+            let answers = seen.answering.contains(&member);
+            // A member that answers and has reported nothing disarms its own alarm.
+            let is_needed = answers && (stops_writes || !short.contains(&member));
+            if is_needed != raised.contains(&member) {
+                self.set_alarm(member, is_needed).await;
+            }
+        }
+    }
+
     async fn set_alarm(&self, member: NodeId, raised: bool) {
         let alarm = Alarm { kind: AlarmKind::NoSpace, member };
         match self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Disk, raised }).await {
             Ok(_) if raised => {
-                let text =
-                    "the volume is short of room; the alarm NOSPACE is raised until a majority has room";
-                self.consensus.tell_no_space(text.into());
+                self.consensus.tell_no_space(format!(
+                    "the volume of {member} is short of room; the alarm NOSPACE is raised until a majority has room"
+                ));
             }
             Ok(_) => {}
             Err(error) => {

@@ -133,7 +133,7 @@ async fn a_short_leader_hands_over_to_a_voter_with_room() {
 }
 
 #[apply(story!)]
-async fn the_leader_refuses_writes_before_the_short_voter_has_missed_a_silent_one() {
+async fn the_leader_refuses_writes_before_it_has_raised_the_alarm() {
     let (cluster, members) = start(3).await;
     cluster.isolate(members[1]);
     advance(SETTLED).await;
@@ -171,6 +171,32 @@ async fn a_short_follower_follows_until_it_must_wait_and_returns_with_more_space
     cluster.serves(short).await;
     assert_eq!(cluster.node(short).client().get_prefix("more").await.unwrap().len(), 100);
     assert_eq!(shortage(&cluster, short), None);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn the_alarm_of_a_voter_that_applies_nothing_ends_when_a_majority_has_room_again() {
+    let (mut cluster, members) = start(3).await;
+    let stuck = members[2];
+    leave(&cluster, &[stuck], LITTLE).await;
+    write_values(&cluster, members[0], "more", 100).await;
+    wait_for("an unready member", || (!cluster.node(stuck).health().ready).then_some(())).await;
+    cluster.crash(members[1]).await;
+    advance(SETTLED).await;
+    cluster.start_again(members[1]).await;
+    advance(SETTLED).await;
+    assert_writes(&cluster, &members[..2], true).await;
+    leave(&cluster, &[stuck], PLENTY).await;
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_short_voter_that_misses_another_follower_stops_no_write() {
+    let (cluster, members) = start(3).await;
+    leave(&cluster, &members[2..], LITTLE).await;
+    cluster.set_peer_reach(members[2], members[1], crate::world::Reach::Silent);
+    advance(SETTLED).await;
+    assert_writes(&cluster, &members, true).await;
     cluster.shutdown().await;
 }
 

@@ -83,7 +83,6 @@ impl Consensus {
             delay_micros: delay.unwrap_or_default().as_micros() as u64,
             lasting_delay_micros: Some(lasting.unwrap_or_default().as_micros() as u64),
             is_able: delay.is_some() && is_led && !self.shuns_lead() && self.log().failed().is_none(),
-            is_short: self.free_space().is_short(),
         }
     }
 

@@ -18,9 +18,6 @@ pub struct ConditionResponse {
     /// Time for a write if the disk hangs or stays slow, and else 0. Members up to 0.4.0 omit it.
     #[prost(uint64, optional, tag = "3")]
     pub lasting_delay_micros: ::core::option::Option<u64>,
-    /// The member's volume is short of bytes or inodes. Members up to 0.8.0 omit it, and count as having room.
-    #[prost(bool, tag = "4")]
-    pub is_short: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TimersRequest {
