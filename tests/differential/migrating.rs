@@ -313,8 +313,10 @@ pub async fn follow_past_errors(etcd: SocketAddr, setstone: SocketAddr) {
     for number in 0..20 {
         write(&theirs, number).await.unwrap();
     }
+    // A failed call cancels the others of its comparison, so their faults may come only with the next one.
+    let all_happened = async || (left.load(Ordering::Relaxed) == 0).then_some(());
+    follows.during(harness::waiting::until("every fault has happened", all_happened)).await;
     follows.during(catches_up(&theirs, &ours)).await;
-    assert_eq!(left.load(Ordering::Relaxed), 0, "every fault has happened");
     assert_eq!(ours.hash(0).await.unwrap().value, theirs.hash(0).await.unwrap().value);
 }
 
