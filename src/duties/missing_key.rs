@@ -100,6 +100,7 @@ impl Uploading {
                     has_looked = true;
                 }
             }
+            // A folder announces no change.
             sleep(limits::MISSING_KEY_INTERVAL).await;
         }
     }

@@ -101,7 +101,7 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
         for pod in minority {
             shared.treat(Treatment::Fill(*pod));
         }
-        // They measure, ask the other voters, and would raise the alarm.
+        // No event shows that an alarm stays away. In this simulated time they measure and report, and the leader decides.
         tokio::time::sleep(shared.ground.stretched(3 * limits::DISK_LOOK_INTERVAL)).await;
         let with_room: Vec<u16> = serving.iter().copied().filter(|pod| !minority.contains(pod)).collect();
         all_members_write(caller, shared, &with_room, "while a majority has room").await;
@@ -140,6 +140,7 @@ async fn blocking_voters(caller: &Caller, shared: &Shared, serving: &[u16]) -> V
     let members = loop {
         match list().await {
             Ok(answer) => break answer.value,
+            // Without a pause, simulated time would stand still.
             Err(_) => tokio::time::sleep(AGAIN).await,
         }
     };
