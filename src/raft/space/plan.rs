@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::env::files::Space;
 use crate::identity::NodeId;
-use crate::limits;
+use crate::limits::{self, Threshold};
 use crate::raft::peers::majority::is_majority;
 use crate::storage::engine::RoundCost;
 
@@ -237,12 +237,18 @@ fn firm_step(usage: &Usage, segment: u64, is_for_compaction: bool) -> Step {
     }
 }
 
+/// Returns the room for the batches on their way. The engine's two batches must be written before a snapshot frees anything,
+/// and with small segments they are the larger part.
+fn batches(store: u64, segment: u64) -> u64 {
+    store.min(2 * Threshold::EngineWriteBytes.get() as u64).max(segment / 4)
+}
+
 /// Returns the length of the whole reserve file, which is `present` so far.
 ///
-/// It has one round of the engine, two segments of the log, and a quarter of one for the batches on their way. The
-/// reserve of a small volume, and that for a file of unusual size, take only what the room for a copy leaves.
+/// It has one round of the engine, two segments of the log, and the batches. The reserve of a small volume, and that for a
+/// file of unusual size, take only what the room for a copy leaves.
 fn reserve_size(&Usage { cost, space, store, .. }: &Usage, segment: u64, present: u64) -> u64 {
-    let beside_file = cost.lists + cost.slack + 2 * segment + segment / 4;
+    let beside_file = cost.lists + cost.slack + 2 * segment + batches(store, segment);
     let with_file = |file: u64| (file + beside_file).next_multiple_of(segment.div_ceil(8));
     let usual = with_file(cost.file.min(limits::PAGE_FILE_BYTES)).min(space.total / 4);
     let surplus = space.free.saturating_sub(store + limits::DISK_RESERVE_BYTES + 2 * segment);

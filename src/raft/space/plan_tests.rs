@@ -149,6 +149,15 @@ fn the_reserve_follows_the_store_and_leaves_room_for_a_copy() {
 }
 
 #[test]
+fn the_reserve_covers_the_engines_buffer_whatever_the_size_of_a_segment() {
+    let buffer = 2 * limits::ENGINE_WRITE_BYTES as u64;
+    for store in [buffer / 16, buffer, 100 * buffer] {
+        let plan = lasting(Usage { store, ..usage(1 << 40) });
+        assert!(plan.reserve > plan.round + store.min(buffer), "{plan:?}");
+    }
+}
+
+#[test]
 fn writes_stop_only_if_a_voter_is_short_and_the_answering_rest_is_no_majority() {
     let ids = |digits: &str| digits.bytes().map(|digit| NodeId(digit.into())).collect::<BTreeSet<_>>();
     // The sets of voters, the short members, the silent ones.
