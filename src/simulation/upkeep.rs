@@ -21,6 +21,8 @@ use crate::limits;
 const AGAIN: Duration = Duration::from_millis(100);
 /// Time between two looks at a running compaction.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
+/// Number of times that the volumes are filled before a refusal is due.
+const FILLS: u32 = 5;
 /// etcd's error messages for requests that an alarm refuses.
 const NO_SPACE: &str = "database space exceeded";
 const CORRUPT: &str = "corrupt cluster";
@@ -107,9 +109,15 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
         all_members_write(caller, shared, &with_room, "while a majority has room").await;
         shared.count("short minorities beside which writes went on");
     }
-    // The minority may have made room by cutting its logs.
-    treat(Treatment::Fill);
-    all_members_refuse_writes(caller, shared, serving, full).await;
+    // A member may make room by cutting its log. The last attempt has the driver's deadline.
+    for attempt in 1.. {
+        treat(Treatment::Fill);
+        let patience = if attempt < FILLS { 3 * limits::DISK_LOOK_INTERVAL } else { Duration::MAX };
+        let refusals = all_members_refuse_writes(caller, shared, serving, full);
+        if tokio::time::timeout(patience, refusals).await.is_ok() {
+            break;
+        }
+    }
     treat(Treatment::Room);
     all_members_write(caller, shared, serving, "since there is room again").await;
     shared.count("volumes that filled, and had room again");
