@@ -45,8 +45,10 @@ fn most_clusters_get_the_newest_level_during_the_faults() {
 }
 
 #[test]
-fn a_tenth_of_the_clusters_begins_below_the_floor() {
-    let count = (0..1_000).map(Plan::of).filter(Plan::migrates).count();
+fn a_tenth_of_the_clusters_whose_level_rises_begins_below_the_floor() {
+    // The other plans are undisturbed, and begin at the highest level.
+    let rising = (0..).map(Plan::of).filter(|plan| !plan.tuning.level_delay.is_zero());
+    let count = rising.take(1_000).filter(Plan::migrates).count();
     assert!((70..130).contains(&count), "{count}");
 }
 
