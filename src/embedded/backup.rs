@@ -55,7 +55,6 @@ fn places(local: &Local) -> Places {
 /// Returns the file that a backup to `place` becomes. It is encrypted if there is a key file, which must then be usable.
 pub(crate) async fn destination(places: &Places, place: &Place) -> Result<Place, Error> {
     let place = place.with_encryption(place.is_encrypted() || places.key_names().is_some());
-    places.check_keys(&place).await.map_err(|error| of_place(&error))?;
     folder::manual_file(places, &place, SystemClock.unix_millis(), false)
         .await
         .map_err(|error| of_place(&error))

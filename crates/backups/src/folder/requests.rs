@@ -35,13 +35,14 @@ pub(super) fn refused(place: &Place, reason: impl Into<String>) -> PlaceError {
 }
 
 /// Returns the file that a manual backup to `place` becomes. Refuses plain text in a folder whose members encrypt, unless the
-/// user has asked for it with `is_plain_wanted`.
+/// user has asked for it with `is_plain_wanted`. Fails before a long read if the keys are missing.
 pub async fn manual_file(
     places: &Places,
     place: &Place,
     unix_millis: u64,
     is_plain_wanted: bool,
 ) -> Result<Place, PlaceError> {
+    places.check_keys(place).await?;
     let file = places.file_for(place, unix_millis).await?;
     if file != *place && !place.is_encrypted() && !is_plain_wanted {
         // Credentials that only write show nothing.

@@ -141,7 +141,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             let has_key = if is_etcdctl { keys.backup_key_file.is_some() } else { keys.file().is_some() };
             let encrypts = form.chosen(&place)?.unwrap_or(has_key);
             let (places, place) = (keys.places(), place.with_encryption(encrypts));
-            let place = destination(&places, &place, form.plain).await?;
+            let place = folder::manual_file(&places, &place, SystemClock.unix_millis(), form.plain).await?;
             let mut messages = std::io::stderr();
             if !encrypts && !form.plain && keys.file().is_some() {
                 let warning = "warning: this backup is plain text, although SETSTONE_BACKUP_KEY_FILE is set; add --encrypt";
@@ -160,7 +160,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::Export { folder, place, form, moment, keys } => {
             let place = place.with_encryption(form.for_export(&place, keys.file().is_some())?);
             let (places, mut messages) = (keys.places(), std::io::stderr());
-            let place = destination(&places, &place, form.plain).await?;
+            let place = folder::manual_file(&places, &place, SystemClock.unix_millis(), form.plain).await?;
             let out = messages_beside(&place, out, &mut messages)?;
             export(&moment.fetch(&places, &folder).await?, &places, &place, global, out).await
         }
@@ -168,12 +168,6 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
         Command::Restore(arguments) => Box::pin(restore::run(&arguments, global, out)).await,
     }
-}
-
-/// Returns the file to write. Fails before a long read if the keys are missing, or the name is ambiguous.
-async fn destination(places: &Places, place: &Place, is_plain_wanted: bool) -> Result<Place, PlaceError> {
-    places.check_keys(place).await?;
-    folder::manual_file(places, place, SystemClock.unix_millis(), is_plain_wanted).await
 }
 
 /// Returns where messages go while a backup is written to `place`, which may be standard output.
