@@ -33,8 +33,10 @@ pub(super) fn start(consensus: &Consensus, maintenance: &Maintenance) {
         logged: None,
         compactions: 0,
     };
-    consensus.spawn(Task::Quota, keeper.run());
-    consensus.spawn(Task::QueueCapacity, survey_for_clients(consensus.clone(), quota));
+    let surveys = survey_for_clients(consensus.clone(), quota);
+    consensus.spawn(Task::Quota, async move {
+        tokio::join!(keeper.run(), surveys);
+    });
     consensus.spawn(Task::Defragmentation, defragment(consensus.clone(), quota));
 }
 

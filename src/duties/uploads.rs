@@ -26,7 +26,7 @@ use crate::mvcc::cluster::ClusterEvent;
 use crate::mvcc::conditions::{ConditionChange, Failing, Uploads};
 use crate::mvcc::timeline::Timeline;
 use crate::raft::Consensus;
-use crate::supervisor::{Duty, Task};
+use crate::supervisor::{Duty, ShortDuty, Task};
 
 /// The world of the uploads.
 #[derive(Clone)]
@@ -136,13 +136,13 @@ pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
 /// Ends the failures that were reported before backups were switched off. No upload would end them.
 pub(super) fn end_reports(consensus: &Consensus) {
     let member = consensus.clone();
-    consensus.spawn(Task::OldReports, async move {
+    consensus.ticker().add(ShortDuty::OldReports, limits::ORPHANED_FAILURE_INTERVAL, async move |rounds| {
         let is_due = || Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads));
         loop {
             if is_due() && member.barrier().await.is_ok() && is_due() {
                 member.change_condition(ConditionChange::BackupsOff, true).await;
             }
-            sleep(if is_due() { limits::EVENT_RETRY } else { limits::ORPHANED_FAILURE_INTERVAL }).await;
+            if is_due() { sleep(limits::EVENT_RETRY).await } else { rounds.wait().await }
         }
     });
 }

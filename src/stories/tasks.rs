@@ -50,7 +50,7 @@ async fn member_with(task: Supervised) -> (Cluster, Node) {
     match task {
         Supervised::Task(Task::Seed) => config.seed = Some("s3://backups/none".parse().unwrap()),
         Supervised::Task(Task::RootUser) => config.root_password_file = Some(password.path().into()),
-        Supervised::Task(Task::OldReports) => config.tuning.maintenance.backups = None,
+        Supervised::ShortDuty(ShortDuty::OldReports) => config.tuning.maintenance.backups = None,
         _ => {}
     }
     let api = Arc::new(ApiServer(Mutex::default(), 1.into()));

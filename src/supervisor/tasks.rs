@@ -91,7 +91,6 @@ list! {
     Timers "timers" Duty(DUTY_PATIENCE_LONG);
     AutoCompaction "auto-compaction" Duty(DUTY_PATIENCE);
     Quota "quota" Duty(DUTY_PATIENCE_LONG);
-    QueueCapacity "queue-capacity" Other;
     Defragmentation "defragmentation" Duty(DUTY_PATIENCE_LONG);
     IndexMemory "index-memory" Duty(DUTY_PATIENCE_LONG);
     Digests "digest-check" Duty(DUTY_PATIENCE_LONG);
@@ -101,7 +100,6 @@ list! {
     Backups "backups" Duty(DUTY_PATIENCE);
     Tenure "backup-folder" Duty(AUDIT_PATIENCE);
     FolderWatch "backup-changes" Duty(UPLOAD_LAG_MAX);
-    OldReports "old-backup-reports" Other;
 
     // Runs the short duties.
     Ticker "ticker" Other;
@@ -122,6 +120,7 @@ list! {
     Level "level" Duty(DUTY_PATIENCE_LONG);
     IdleRestores "idle-restores" Duty(DUTY_PATIENCE);
     Clocks "clock-check" Duty(DUTY_PATIENCE);
+    OldReports "old-backup-reports" Other;
 }
 
 /// What the status names if it panics or is late.
