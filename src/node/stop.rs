@@ -72,7 +72,7 @@ impl Instance {
         self.record_stop(&verdict.to_string()).await;
         let desired = membership::Size::from(seen).desired;
         let until = deadline.min(Instant::now() + limits::HANDOVER_TIMEOUT);
-        if !consensus.hand_over(until, |id| !desired.excludes(id.ordinal())).await {
+        if !consensus.hand_over_at_stop(until, |id| !desired.excludes(id.ordinal())).await {
             tracing::info!("no other member can take over leadership");
         }
         Some(verdict)

@@ -66,7 +66,7 @@ pub(crate) struct Leadership {
 pub(crate) struct Shortage {
     /// Whether this member is short.
     pub(crate) is_short: bool,
-    /// The voters that are short.
+    /// The voters that are short, including this one.
     pub(crate) voters: BTreeSet<NodeId>,
 }
 
@@ -210,7 +210,11 @@ fn hand_over(observed: &Observed, leadership: &Leadership) -> Option<HandOver> {
 
 /// Returns the voters that may take over. One that is short of space would hand over again, so it is the last resort of a
 /// leader that must go.
-fn successors(leadership: &Leadership, cause: Cause, wanted: Option<&BTreeSet<NodeId>>) -> BTreeSet<NodeId> {
+pub(crate) fn successors(
+    leadership: &Leadership,
+    cause: Cause,
+    wanted: Option<&BTreeSet<NodeId>>,
+) -> BTreeSet<NodeId> {
     let all = wanted.map_or_else(|| leadership.eligible.clone(), |wanted| wanted & &leadership.eligible);
     let with_room = &all - &leadership.shortage.voters;
     let is_one_ready = !with_room.is_disjoint(&leadership.caught_up);

@@ -541,10 +541,14 @@ impl Gate {
         if let Some(Err(refusal)) = self.consensus().map(Consensus::check_floor_obstacle) {
             return Err(refusal.to_string());
         }
+        let shortage = self.consensus().and_then(|consensus| consensus.free_space().plan().shortage);
+        // No client can read the status of this member, so the reason must name it.
+        let explain =
+            |error: Error| shortage.map_or(error.to_string(), |shortage| format!("{error}; {shortage}"));
         match self.position() {
             Position { failure: Some(reason), .. } => Err(reason),
-            Position { leader: None, .. } => Err(Error::NoLeader.to_string()),
-            Position { leader: Some(_), .. } => self.barrier().await.map_err(|error| error.to_string()),
+            Position { leader: None, .. } => Err(explain(Error::NoLeader)),
+            Position { leader: Some(_), .. } => self.barrier().await.map_err(explain),
         }
     }
 

@@ -172,7 +172,7 @@ impl Consensus {
             parts.metrics.clone(),
         );
         parts.machine.bind_metrics(parts.metrics.clone());
-        let free_space = Arc::new(FreeSpace::new(parts.snapshots.files().reserve().clone()));
+        let free_space = Arc::new(FreeSpace::new(parts.mine.node, parts.snapshots.files().reserve().clone()));
         let times = (times, peer_state.round_trips.clone());
         let liveness = Arc::new(Liveness {
             mine: parts.mine.node,

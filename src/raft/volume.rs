@@ -160,32 +160,32 @@ impl Owner {
         loop {
             let mut others: BTreeSet<NodeId> =
                 consensus.raft().metrics().borrow_watched().membership_config.voter_ids().collect();
-            let shortage = space.plan().shortage;
-            let is_short = others.remove(&mine) && shortage.is_some();
+            let (is_voter, has_shortage) = (others.remove(&mine), space.is_short());
+            let is_short = is_voter && has_shortage;
             let told = others.into_iter().filter(|_| is_short || was_short);
             let report = join_all(told.map(|id| consensus.ask_condition(id)));
             let decide = async {
                 if !is_short && alarms().contains(&mine) {
                     self.set_alarm(mine, false).await;
                 }
-                self.decide_alarms(is_short).await;
+                self.decide_alarms().await;
             };
             tokio::join!(report, decide);
             was_short = is_short;
             // Other voters and clients change the alarms too.
             let raised = alarms();
-            let changed = space.wait_for(|plan| plan.shortage != shortage || alarms() != raised);
+            let changed =
+                space.wait_for(|plan| plan.shortage.is_some() != has_shortage || alarms() != raised);
             let _ = timeout(DISK_LOOK_INTERVAL, changed).await;
         }
     }
 
     /// On the leader: keeps the alarms of the short voters raised while no majority has room. A short voter cannot do that
     /// itself, because it may apply no entries, or miss a peer that the leader reaches.
-    async fn decide_alarms(&self, is_short: bool) {
+    async fn decide_alarms(&self) {
         let (consensus, space) = (&self.consensus, self.consensus.free_space());
         let Some(seen) = consensus.members_seen() else { return };
-        let mut short = space.short_voters();
-        short.extend(is_short.then(|| consensus.id()));
+        let short = space.short_members();
         let stops_writes = space.stops_writes(&consensus.inner.liveness);
         let raised: BTreeSet<NodeId> = consensus.machine().full_volumes().into_iter().collect();
         for member in &short | &raised {

@@ -74,7 +74,7 @@ async fn a_majority_decides(size: u16) {
     assert!(shortage(&cluster, minority[0]).unwrap().contains("bytes"));
     assert_eq!(shortage(&cluster, last), None);
     let known =
-        |member: usize| cluster.node(member).gate().consensus().unwrap().free_space().short_voters().len();
+        |member: usize| cluster.node(member).gate().consensus().unwrap().free_space().short_members().len();
     assert_eq!([known(members[0]), known(last)], [minority.len(); 2]);
 
     leave(&cluster, &[last], LITTLE).await;
@@ -133,13 +133,42 @@ async fn a_short_leader_hands_over_to_a_voter_with_room() {
 }
 
 #[apply(story!)]
+async fn a_leader_that_stops_hands_over_to_a_voter_with_room() {
+    for (short, with_room) in [(1, 2), (2, 1)] {
+        let (mut cluster, members) = start(3).await;
+        leave(&cluster, &[members[short]], LITTLE).await;
+        let before = cluster.node(members[short]).metrics().leader_changes.get();
+        cluster.stop(members[0]).await;
+        assert_eq!(cluster.leader_among(&members[1..]).await, members[with_room]);
+        assert_eq!(cluster.node(members[short]).metrics().leader_changes.get(), before + 1);
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_member_without_room_to_catch_up_after_its_start_tells_its_clients_why() {
+    let (mut cluster, members) = start(3).await;
+    let (late, files) = (members[2], cluster.hosts[members[2]].files.clone());
+    advance(SETTLED).await;
+    cluster.stop(late).await;
+    write_values(&cluster, members[0], "v", 100).await;
+    files.set_free(1 << 20);
+    cluster.launch(late).await;
+    wait_for("the problem", || shortage(&cluster, late)).await;
+    let refusal = cluster.connection(late).status().await.unwrap_err();
+    assert!(refusal.to_string().contains("free bytes"), "{refusal}");
+    files.set_free(PLENTY);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
 async fn the_leader_refuses_writes_before_it_has_raised_the_alarm() {
     let (cluster, members) = start(3).await;
     cluster.isolate(members[1]);
     advance(SETTLED).await;
     cluster.hosts[members[2]].files.set_free(0);
     let leader = cluster.node(members[0]).gate().consensus().cloned().unwrap();
-    wait_for("the report", || leader.free_space().short_voters().pop_first()).await;
+    wait_for("the report", || leader.free_space().short_members().pop_first()).await;
     let store = cluster.node(members[0]).client();
     assert_eq!(Kv::put(&store, "k", "v").await, Err(Error::Refused(Refusal::NoSpace)));
     assert!(!leader.machine().is_full());

@@ -15,7 +15,9 @@ use super::{disk_watch, link_watch, reach, stall};
 use crate::dismissal::Dismissal;
 use crate::identity::NodeId;
 use crate::limits;
-use crate::raft::fitness::{Cause, HandOver, Leadership, Observed, Shortage, SickDisk, StepDown, judge};
+use crate::raft::fitness::{
+    Cause, HandOver, Leadership, Observed, Shortage, SickDisk, StepDown, judge, successors,
+};
 use crate::raft::handle::{Clients, Consensus, StepDownCall};
 use crate::raft::membership::change::caught_up;
 
@@ -113,6 +115,15 @@ impl Consensus {
         !self.is_leader()
     }
 
+    /// Hands over to one of the voters that `stay`, without waiting for the judge's task. Returns whether this member no
+    /// longer leads.
+    pub(crate) async fn hand_over_at_stop(&self, deadline: Instant, stay: impl Fn(NodeId) -> bool) -> bool {
+        let leadership = self.observe_leadership(None, &BTreeMap::new());
+        let staying = leadership.eligible.iter().copied().filter(|id| stay(*id)).collect();
+        let to = successors(&leadership, Cause::Membership, Some(&staying));
+        self.hand_over(deadline, |id| to.contains(&id)).await
+    }
+
     /// Returns what the probes observe, apart from what only a hand-over depends on.
     pub(crate) fn observe(&self) -> Observed {
         let fails_calls = self.inner.sickness.borrow().is_some_and(|sickness| sickness.fails_calls());
@@ -132,7 +143,7 @@ impl Consensus {
     /// `began` has the time at which the last attempt for each cause began.
     fn observe_leadership(&self, request: Option<StepDown>, began: &BTreeMap<Cause, Instant>) -> Leadership {
         let space = self.free_space();
-        let shortage = Shortage { is_short: space.is_short(), voters: space.short_voters() };
+        let shortage = Shortage { is_short: space.is_short(), voters: space.short_members() };
         let is_stalled = self.inner.findings.borrow().is_stalled;
         let metrics = self.raft().metrics();
         let metrics = metrics.borrow_watched();

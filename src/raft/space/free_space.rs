@@ -20,6 +20,7 @@ use crate::storage::Reserve;
 /// The free space of a member.
 #[derive(Debug)]
 pub(crate) struct FreeSpace {
+    mine: NodeId,
     pub(in crate::raft) reserve: Reserve,
     pub(in crate::raft) plan: watch::Sender<Plan>,
     /// Number of bytes proposed since the start.
@@ -31,9 +32,16 @@ pub(crate) struct FreeSpace {
 }
 
 impl FreeSpace {
-    pub(in crate::raft) fn new(reserve: Reserve) -> Self {
+    pub(in crate::raft) fn new(mine: NodeId, reserve: Reserve) -> Self {
         let plan = watch::Sender::new(Plan::initial(reserve.length()));
-        Self { reserve, plan, proposed: 0.into(), restore_waits: false.into(), reports: Mutex::default() }
+        Self {
+            mine,
+            reserve,
+            plan,
+            proposed: 0.into(),
+            restore_waits: false.into(),
+            reports: Mutex::default(),
+        }
     }
 
     /// Returns the plan of the last measurement.
@@ -46,9 +54,11 @@ impl FreeSpace {
         self.plan.borrow().shortage.is_some() || self.reserve.is_drawn()
     }
 
-    /// Returns the other voters that have reported that they are short. It waits for nothing.
-    pub(crate) fn short_voters(&self) -> BTreeSet<NodeId> {
-        self.reports.lock().iter().filter(|(_, until)| Instant::now() < **until).map(|(id, _)| *id).collect()
+    /// Returns the voters that have reported that they are short, and this member if it is. It waits for nothing.
+    pub(crate) fn short_members(&self) -> BTreeSet<NodeId> {
+        let reports = self.reports.lock();
+        let reported = reports.iter().filter(|(_, until)| Instant::now() < **until).map(|(id, _)| *id);
+        reported.chain(self.is_short().then_some(self.mine)).collect()
     }
 
     /// Notes what a voter says about its volume. A short one repeats that before `lifetime` is over.
@@ -60,8 +70,7 @@ impl FreeSpace {
 
     /// Returns whether this leader must refuse writes that grow the store, even before a short voter has raised the alarm.
     pub(in crate::raft) fn stops_writes(&self, liveness: &Liveness) -> bool {
-        let mut short = self.short_voters();
-        short.extend(self.is_short().then_some(liveness.mine));
+        let short = self.short_members();
         !short.is_empty() && {
             // The voters have had no time to answer a new leader.
             let is_new = liveness.last_vote.within(liveness.election_max);
