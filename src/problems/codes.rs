@@ -1,6 +1,6 @@
 //! The kinds of problems. Their names are stable, and `docs/errors.md` has a row for each.
 
-use crate::status::{FLOOR_STEP, Problem, Severity};
+use crate::status::{Problem, Severity};
 
 /// Who finds a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,6 @@ codes! {
         "if this lasts, start the missing members, and check their connections on the peer port";
     TaskFailed "task_failed" Critical Member "restart the member, and report the panic in its log as a bug";
     NeedsOperator "needs_operator" Critical Member "see docs/disasters.md";
-    LevelTooLow "level_too_low" Critical Member FLOOR_STEP;
     StorageFailed "storage_failed" Critical Member "read the member's log, and check its volume";
     StateDamaged "state_damaged" Critical Member
         "if another member is sound, wait for the repair; otherwise see docs/operating.md, \"Repair\"";

@@ -79,10 +79,6 @@ fn of_service(status: &MemberStatus) -> Vec<Problem> {
     if status.serving {
         return found;
     }
-    // It is the cause of every failing clause, and their steps would mislead.
-    if let Some(reason) = &status.level_too_low {
-        return vec![Code::LevelTooLow.at(name, reason)];
-    }
     let failing: Vec<_> = status.clauses.iter().filter(|clause| !clause.holds).collect();
     // The others have a majority, so the steps for a lost one would mislead.
     if let Some(clause) = failing.iter().find(|clause| clause.name == "leader_linked") {

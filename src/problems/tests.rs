@@ -30,10 +30,6 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
             "needs_operator no_leader",
             json!({ "serving": false, "start": { "hint": "" }, "clauses": [{ "name": "leader known" }] }),
         ),
-        (
-            "level_too_low",
-            json!({ "serving": false, "levelTooLow": "", "clauses": [{ "name": "leader known" }] }),
-        ),
         ("task_failed", json!({ "failedTasks": [{}], "duties": [{ "lateSeconds": 9 }] })),
         ("", json!({ "duties": [{ "lateSeconds": 9, "patienceSeconds": 9, "lastError": "" }] })),
         ("duty_overdue", json!({ "duties": [{ "lateSeconds": 10, "patienceSeconds": 9 }] })),

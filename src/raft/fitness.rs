@@ -13,8 +13,6 @@ use crate::limits;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observed {
     pub(crate) leader: KnownLeader,
-    /// What keeps the cluster below the floor.
-    pub(crate) floor_obstacle: Option<String>,
     pub(crate) sick_disk: Option<SickDisk>,
     /// The setting that keeps clients at a sick disk until it fails their calls.
     pub(crate) serves_when_slow: bool,
@@ -162,7 +160,6 @@ const NO_QUORUM: &str = "the leader that this member hears has no majority";
 pub(crate) fn judge(observed: &Observed) -> Verdict {
     let sick_disk = observed.sick_disk.as_ref().filter(|disk| disk.fails_calls || !observed.serves_when_slow);
     let faults = [
-        ("level_served", observed.floor_obstacle.clone()),
         ("disk_sound", sick_disk.map(|disk| disk.text.clone())),
         ("volume_has_room", observed.waits_for_space.then(|| FULL_VOLUME.into())),
         ("store_agrees", observed.quarantine.clone()),

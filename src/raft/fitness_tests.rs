@@ -23,7 +23,6 @@ fn observed(words: &str) -> Observed {
         match word {
             "leaderless" => member.leader = KnownLeader::None,
             "no-quorum" => member.leader = KnownLeader::WithoutQuorum,
-            "below-floor" => member.floor_obstacle = Some(word.into()),
             "slow" | "hung" => {
                 member.sick_disk = Some(SickDisk { text: word.into(), fails_calls: word == "hung" });
             }
@@ -52,7 +51,6 @@ fn readiness_serving_and_dismissal_are_judged_apart() {
         ("", "", "", false),
         ("leaderless", "", "leader known", false),
         ("no-quorum", "", "leader_has_quorum", false),
-        ("below-floor", "level_served", "level_served", false),
         ("full", "volume_has_room", "volume_has_room", false),
         ("slow", "disk_sound", "disk_sound", true),
         ("slow tolerant", "", "", false),
@@ -83,7 +81,6 @@ fn assert_hand_overs(table: &[(&str, Option<Cause>, &[u16])]) {
 fn a_leader_hands_over_for_the_first_cause_that_has_a_successor() {
     assert_hand_overs(&[
         ("", None, &[]),
-        ("no-quorum full below-floor", None, &[]),
         ("slow tolerant", Some(Cause::SickDisk), &[1, 2]),
         ("differs eligible:2", Some(Cause::Quarantine), &[2]),
         ("differs eligible", None, &[]),

@@ -538,9 +538,6 @@ impl Gate {
         if self.is_caught_up() {
             return Ok(());
         }
-        if let Some(Err(refusal)) = self.consensus().map(Consensus::check_floor_obstacle) {
-            return Err(refusal.to_string());
-        }
         let shortage = self.consensus().and_then(|consensus| consensus.free_space().plan().shortage);
         // No client can read the status of this member, so the reason must name it.
         let explain =

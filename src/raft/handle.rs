@@ -124,8 +124,6 @@ pub(super) struct Inner {
     pub(super) answering_heartbeat: Arc<()>,
     pub(super) peer_state: PeerState,
     pub(super) newest_level: Level,
-    /// What kept the cluster below the floor at the last check.
-    pub(super) floor_obstacle: parking_lot::Mutex<Option<String>>,
     /// Held while a member is admitted, and while the level is raised.
     pub(super) admitting: tokio::sync::Mutex<()>,
     /// Each change of the membership that this member is carrying out holds a clone.

@@ -205,7 +205,6 @@ impl Consensus {
             answering_heartbeat: Arc::default(),
             peer_state,
             newest_level: parts.newest_level,
-            floor_obstacle: parking_lot::Mutex::default(),
             admitting: tokio::sync::Mutex::default(),
             changing: Arc::default(),
             claims_repair: false.into(),

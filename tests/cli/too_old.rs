@@ -20,7 +20,6 @@ fn old_member() -> (Runtime, String) {
     let address = listener.local_addr().unwrap().to_string();
     let answer = |request: http::Request<_>| {
         let (body, code): (&[u8], _) = match request.uri().path() {
-            "/status" => (br#"{"name": "old", "version": "0.4.0"}"#, "0"),
             // An empty message.
             path if path.ends_with("/Follow") => (&[0; 5], "0"),
             _ => (b"", "12"),
@@ -48,12 +47,4 @@ fn a_cluster_without_a_role_is_neither_a_source_nor_a_standby() {
     let at_old = output(&["migrate", "--endpoints", &old, "--from", &new.endpoint]);
     assert_fails(&at_old, 1, "is no Setstone cluster at level 5");
     assert_eq!(new.must("put a 1"), "written at revision 2\n");
-}
-
-#[test]
-fn status_names_the_upgrade_step() {
-    let (_runtime, old) = old_member();
-    let status = output(&["status", "--admin", &old]);
-    assert_fails(&status, 1, "runs Setstone 0.4.0");
-    assert_fails(&status, 1, "stop all members");
 }

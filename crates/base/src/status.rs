@@ -63,8 +63,6 @@ parts! {
         /// Names of the voters that have lacked a committed entry for a minute, and do not catch up.
         pub lagging_voters: Vec<String>,
         pub backup_failures: Vec<String>,
-        /// What keeps the cluster below the level at which this member serves clients.
-        pub level_too_low: Option<String>,
         /// Why the level of the cluster does not rise.
         pub level_held_back: Option<String>,
         /// Cluster id of the store that this cluster follows in a move.
@@ -462,16 +460,6 @@ impl MemberStatus {
     pub fn member(&self, id: &str) -> Option<&ListedMember> {
         self.members.iter().find(|member| member.id == id)
     }
-}
-
-/// The step that ends [`MemberStatus::level_too_low`].
-pub const FLOOR_STEP: &str = "take the steps for skipped deletions where they apply (CHANGELOG.md), stop all members, and \
-    start them all with this version. That ends any rollback";
-
-/// Returns the reason in the text of a call that was refused with [`FLOOR_STEP`]. Below the floor, a member does not know
-/// its users, so its client port sends no status, and this text is all that a client learns.
-pub fn floor_obstacle_in(refusal: &str) -> Option<&str> {
-    refusal.split_once(FLOOR_STEP)?.0.trim_end_matches("; ").rsplit(": ").next()
 }
 
 /// How urgent a problem is.

@@ -269,10 +269,6 @@ pub fn failure(error: &Error) -> Failure {
         Error::Refused(refused) => refusal(*refused),
         Error::Invalid(what) => Failure::new(Code::InvalidArgument, format!("etcdserver: {what}")),
         Error::LimitExceeded(_) => Failure::new(Code::ResourceExhausted, format!("etcdserver: {error}")),
-        // No election ends this, so the client needs the step.
-        Error::NotServing(text) if crate::status::floor_obstacle_in(text).is_some() => {
-            Failure::new(Code::Unavailable, format!("etcdserver: {text}; nothing was proposed"))
-        }
         Error::NoLeader | Error::NotServing(_) => NO_LEADER.into(),
         Error::TooManyRequests => TOO_MANY_REQUESTS.into(),
         Error::TimedOut | Error::OutcomeUnknown(_) => TIMED_OUT.into(),
@@ -362,12 +358,5 @@ mod tests {
         );
         let remote = Error::Remote { code: 9, text: "etcdserver: not leader".into(), outcome_unknown: false };
         assert_eq!(failure(&remote), Failure::new(Code::FailedPrecondition, "etcdserver: not leader"));
-    }
-
-    #[test]
-    fn a_refusal_below_the_floor_keeps_its_step() {
-        let text = format!("a reads only level 4; {}", crate::status::FLOOR_STEP);
-        let expected = Failure::new(Code::Unavailable, format!("etcdserver: {text}; nothing was proposed"));
-        assert_eq!(failure(&Error::NotServing(text)), expected);
     }
 }

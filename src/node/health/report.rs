@@ -141,7 +141,6 @@ impl Health {
                 .or_else(|| self.disk.metrics.changes.missing_key.lock().clone()),
             folder_note,
             level: figures.level.0,
-            level_too_low: self.gate.consensus().and_then(crate::raft::Consensus::floor_obstacle),
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
             follows: figures.follows.map(|cluster| format!("{cluster:x}")),
             role: machine

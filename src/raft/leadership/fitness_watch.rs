@@ -130,7 +130,6 @@ impl Consensus {
         let severance = self.inner.findings.borrow().severance;
         Observed {
             leader: self.known_leader(),
-            floor_obstacle: self.floor_obstacle(),
             sick_disk: self.sick_disk().map(|text| SickDisk { text, fails_calls }),
             serves_when_slow: self.inner.serves_when_slow,
             waits_for_space: self.reserve().waited().is_some(),

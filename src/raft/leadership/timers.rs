@@ -198,7 +198,7 @@ impl Consensus {
             let term = self.leader_and_term().1.saturating_add(1);
             let last = self.log().last().map(types::log_id);
             let answer = self.inner.peers.pre_vote(voter, term, last, &self.inner.liveness.delays).await;
-            let grants = answer.is_some_and(|answer| answer.vote_granted) && self.can_be_led(voter).await;
+            let grants = answer.is_some_and(|answer| answer.vote_granted);
             Some(((voter, grants), self.inner.liveness.election_min / 2))
         })
     }

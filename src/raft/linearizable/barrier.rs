@@ -34,7 +34,6 @@ impl Consensus {
     /// Waits until this member has applied everything that was acknowledged before the call, and is at the floor.
     pub(crate) async fn barrier(&self) -> Result<(), Error> {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-        self.check_floor_obstacle()?;
         let confirming = running::enter(Stage::ReadIndex);
         let index = self.read_index_until(deadline).await?;
         drop(confirming);

@@ -16,7 +16,7 @@ use super::dialogue::Dialogues;
 use super::evidence::{LeaderProcess, Probe};
 use super::peer_state::Delays;
 use crate::error::Error;
-use crate::identity::{Level, NodeId};
+use crate::identity::NodeId;
 use crate::limits;
 use crate::metrics::{Metrics, PeerTraffic};
 use crate::mvcc::command::Refusal;
@@ -24,7 +24,7 @@ use crate::proto::confirmations::TermRequest;
 use crate::proto::peer;
 use crate::proto::peer::raft_client::RaftClient;
 use crate::raft::messages::boots::{Boots, Sender};
-use crate::raft::messages::{peer_levels, wire};
+use crate::raft::messages::wire;
 use crate::raft::store::StoreHash;
 use crate::raft::types::{LogId, Raft, TypeConfig, Vote};
 
@@ -171,15 +171,6 @@ impl PeerChannels {
         let Ok((mut client, envelope)) = self.connect(member, Lane::Heartbeat) else { return false };
         let call = client.reach(peer::ReachRequest { envelope: Some(envelope) });
         measured(member, delays, call).await.is_ok()
-    }
-
-    /// Returns the highest level that a member reads; `None` if it does not answer. Every version names it in the answer
-    /// to a stream of entries, so this opens one and sends none.
-    pub(in crate::raft) async fn level(&self, member: NodeId) -> Option<Level> {
-        let (mut client, _) = self.connect(member, Lane::Heartbeat).ok()?;
-        let call = client.append(futures::stream::empty());
-        let answer = tokio::time::timeout(limits::PEER_ANSWER_TIMEOUT, call).await.ok()?.ok()?;
-        Some(peer_levels::level_in(answer.metadata()))
     }
 
     /// Returns the last statement of a leader that a member knows; `None` if it does not tell.

@@ -1,4 +1,4 @@
-//! The leader of an old store raises it to the floor, and a member below the floor serves nothing and harms no older one.
+//! The leader of an old store raises it to the floor, and a member below the floor serves nothing.
 
 use std::time::Duration;
 
@@ -6,15 +6,10 @@ use tokio::time::Instant;
 
 use super::harness::*;
 use super::old_disks::{OldDisk, old_world, upgraded};
-use crate::error::Error;
 use crate::identity::{FLOOR_LEVEL, Level};
 use crate::limits;
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::Command;
-use crate::proto::peer::TransferLeaderRequest;
-use crate::raft::messages::wire;
-use crate::raft::store::LeaseQuestion;
-use crate::raft::types;
 
 /// Time for several elections.
 const A_WHILE: Duration = Duration::from_secs(5);
@@ -101,69 +96,15 @@ async fn one_upgraded_of_three() -> Cluster {
 }
 
 #[apply(story!)]
-async fn a_member_among_older_ones_does_not_lead_and_refuses_calls_with_the_step() {
-    let cluster = one_upgraded_of_three().await;
-    let (new, old) = (&cluster.members[0], &cluster.members[1]);
-    assert_eq!(old.consensus.log().vote(), None, "the older member was asked for its vote");
-
-    let from_leader = new.consensus.log().vote().map(|vote| wire::vote_to_wire(&types::vote(vote)));
-    let envelope = Some(old.consensus.mine().envelope(new.id));
-    let transfer = TransferLeaderRequest { envelope, from_leader, to: new.id.0, last: None };
-    assert!(!new.client().transfer_leader(transfer).await.unwrap().into_inner().accepted);
-
-    let (begin, new) = (Instant::now(), &new.consensus);
-    for refused in [
-        new.barrier().await,
-        new.propose(put("k", "v")).await.map(drop),
-        new.lifetime(LeaseQuestion { id: 1, renew: true }).await.map(drop),
-    ] {
-        let Err(Error::NotServing(text)) = refused else { panic!("{refused:?}") };
-        assert!(text.contains("test-1 reads only level 4") && text.contains("stop all members"), "{text}");
-    }
-    assert_eq!(begin.elapsed(), Duration::ZERO);
-    cluster.stop().await;
-}
-
-#[apply(story!)]
 async fn an_older_member_is_neither_admitted_nor_sent_the_raise() {
     let mut cluster = one_upgraded_of_three().await;
     assert!(cluster.members[0].consensus.admitting(Level(4)).await.is_err());
     cluster.members[1].restart_with(Setup::default()).await;
     at_floor(&cluster.members[1]).await;
     advance(A_WHILE).await;
-    assert_eq!(cluster.members[0].consensus.floor_obstacle(), None);
     assert_eq!(cluster.members[2].consensus.log().last(), None);
     cluster.members[2].restart_with(Setup::default()).await;
     at_floor(&cluster.members[2]).await;
     assert!(value(&cluster.members[2], "a").await.is_some());
-    cluster.stop().await;
-}
-
-#[apply(story!)]
-async fn a_member_that_lags_below_the_floor_names_no_step() {
-    let cluster = upgraded(&vec![Some(OldDisk::new(4, &["a"])); 3]).await;
-    cluster.isolate(2);
-    at_floor(&cluster.members[0]).await;
-    cluster.rejoin(2);
-    cluster.links_to(2, &[DATA, SNAPSHOTS], |link| link.requests.is_held = true);
-    advance(A_WHILE).await;
-    let lagging = &cluster.members[2].consensus;
-    assert!(lagging.leader().is_some() && !lagging.is_at_floor());
-    assert_eq!(lagging.floor_obstacle(), None);
-    cluster.stop().await;
-}
-
-#[apply(story!)]
-async fn a_raise_that_takes_long_is_no_obstacle() {
-    let cluster = upgraded(&vec![Some(OldDisk::new(4, &["a"])); 3]).await;
-    for member in 0..3 {
-        cluster.links_to(member, &[DATA], |link| link.requests.delay = Duration::from_secs(3));
-    }
-    wait_for("the floor", || {
-        let members = || cluster.members.iter().map(|member| &member.consensus);
-        assert_eq!(members().find_map(crate::raft::Consensus::floor_obstacle), None);
-        members().all(crate::raft::Consensus::is_at_floor).then_some(())
-    })
-    .await;
     cluster.stop().await;
 }

@@ -25,9 +25,6 @@ use crate::printing::output::{self, header_json};
 use crate::printing::text;
 use crate::{Global, advice};
 
-/// The level that a member must read to report its own status.
-const STATUS_LEVEL: Level = Level(5);
-
 /// Show the state of each member at the endpoints
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
@@ -108,16 +105,13 @@ impl Row {
 
 /// Returns the problem of a member whose status could not be read.
 fn problem_of_failure(name: &str, error: &Error) -> Problem {
-    match setstone_base::status::floor_obstacle_in(&error.to_string()) {
-        Some(reason) => Code::LevelTooLow.at(name, reason),
-        // The member runs, and the usual advice would name this command.
-        None if advice::describe(error) == "etcdserver: no leader" => Problem {
-            next_step: format!(
-                "ask its admin port for the reason: `setstone status --admin HOST:{ADMIN_PORT}`"
-            ),
-            ..Code::NoAnswer.at(name, "it reaches no leader, and so cannot check a login")
-        },
-        None => Code::NoAnswer.at(name, advice::explain(error)),
+    if advice::describe(error) != "etcdserver: no leader" {
+        return Code::NoAnswer.at(name, advice::explain(error));
+    }
+    // The member runs, and the usual advice would name this command.
+    Problem {
+        next_step: format!("ask its admin port for the reason: `setstone status --admin HOST:{ADMIN_PORT}`"),
+        ..Code::NoAnswer.at(name, "it reaches no leader, and so cannot check a login")
     }
 }
 
@@ -139,20 +133,6 @@ async fn ask(connection: &Connection) -> Row {
         version = connection.version().await.ok();
     }
     Row { endpoint: connection.endpoint().to_string(), status, version, own, sent }
-}
-
-/// Refuses a member whose problems this command cannot see.
-fn check_version(address: &str, version: &str, newest_level: Level) -> Result<(), Failure> {
-    if newest_level >= STATUS_LEVEL {
-        return Ok(());
-    }
-    let (address, version) = (text::name(address), text::name(version));
-    let text = format!(
-        "{address} runs Setstone {version}, which is too old for this command. To upgrade the cluster, take the steps \
-         for skipped deletions where they apply, stop all members, and start them all with this version; see \
-         docs/upgrading.md"
-    );
-    Err(Failure::new(Exit::Failed, text))
 }
 
 fn read(sent: Option<&Value>) -> Result<MemberStatus, String> {
@@ -191,9 +171,6 @@ async fn compare(check: bool, global: &Global, out: &mut dyn Write) -> Result<(V
     } else {
         print_problems(&problems, check, out)?;
         print(&rows, &names, out)?;
-    }
-    for Row { endpoint, version, .. } in &rows {
-        version.iter().try_for_each(|it| check_version(endpoint, &it.version, it.newest_level))?;
     }
     Ok((problems, split.is_none() && rows.iter().all(|row| row.status.is_ok())))
 }
@@ -266,9 +243,6 @@ async fn report(
 ) -> Result<(Vec<Problem>, bool), Failure> {
     let report = admin::report(address, global.timeout).await?;
     let own = read(Some(&report.status));
-    if let Ok(own) = &own {
-        check_version(address, &own.version, Level(own.newest_level))?;
-    }
     let problems =
         own.as_ref().map_or_else(|why| vec![Code::Incomplete.at(address, why)], |own| own.problems.clone());
     if global.json {
@@ -418,24 +392,7 @@ fn row_json(Row { endpoint, status, version, .. }: &Row) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use setstone_base::status::FLOOR_STEP;
-
     use super::{Code, Error, problem_of_failure, problem_text};
-
-    #[test]
-    fn a_refusal_below_the_floor_is_a_problem_with_the_step() {
-        let reason = "this version serves no clients below level 5, and a reads only level 4";
-        let problem =
-            |text| problem_of_failure("b", &Error::Remote { code: 14, text, outcome_unknown: false });
-        // The failures of a login, and of etcd's status.
-        for text in [
-            format!("etcdserver: {reason}; {FLOOR_STEP}; nothing was proposed"),
-            format!("etcdserver: the member is starting: not serving: {reason}; {FLOOR_STEP}; try again"),
-        ] {
-            assert_eq!(problem(text), Code::LevelTooLow.at("b", reason));
-        }
-        assert_eq!(problem("etcdserver: no leader".into()).code, Code::NoAnswer.at("b", "").code);
-    }
 
     #[test]
     fn a_member_without_a_leader_is_asked_at_its_admin_port() {
