@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use prost::Message;
-use setstone_client::internal::{COMPACTS_HEADER, ROOM_HEADER, SURVEY_HEADER};
+use setstone_client::internal::{ROOM_HEADER, SURVEY_HEADER};
 use tonic::Code;
 use tonic::codec::CompressionEncoding;
 use tower::Service;
@@ -154,9 +154,7 @@ async fn with_room(
     mut response: Response<AnswerBody>,
 ) -> Response<AnswerBody> {
     let room = api.store.room_without_history(survey).await;
-    let headers = response.headers_mut();
-    headers.insert(COMPACTS_HEADER, HeaderValue::from_static("true"));
-    headers.insert(ROOM_HEADER, room.into());
+    response.headers_mut().insert(ROOM_HEADER, room.into());
     response
 }
 

@@ -19,7 +19,6 @@ use openraft::raft::AppendError;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot, watch};
-use tonic::metadata::MetadataValue;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -200,7 +199,6 @@ impl Raft for Service {
             .filter_map(|status| futures::future::ready(status.map(Err)));
         let mut response = Response::new(Box::pin(answers.chain(last)) as Self::AppendStream);
         peer_levels::set_level(response.metadata_mut(), reads);
-        response.metadata_mut().insert(wire::NOTICES_HEADER, MetadataValue::from(1_u32));
         Ok(response)
     }
 

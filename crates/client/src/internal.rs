@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::stream::BoxStream;
 use prost::Message;
 
-pub use crate::client::cluster::quota_use::{COMPACTS_HEADER, QuotaUse, ROOM_HEADER, SURVEY_HEADER};
+pub use crate::client::cluster::quota_use::{QuotaUse, ROOM_HEADER, SURVEY_HEADER};
 pub use crate::client::coordination::single_tasks::SingleTasks;
 pub use crate::client::keys::key_queues::{KeyQueues, Layer};
 pub use crate::client::remote::mixed_clusters::warning as mixed_clusters;

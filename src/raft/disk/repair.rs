@@ -86,7 +86,7 @@ impl Consensus {
             self.make_snapshot().await;
             return Err(Status::unavailable("it is making a snapshot"));
         }
-        snapshot::offer(self.snapshots(), (self.id(), peer), at_least, self.level()).await
+        snapshot::offer(self.snapshots(), (self.id(), peer), at_least).await
     }
 
     /// Returns whether the next start can replace a damaged state: from this disk, or from another member.

@@ -14,8 +14,7 @@ use tonic::metadata::{MetadataMap, MetadataValue};
 
 use crate::identity::{FLOOR_LEVEL, Level, NodeId};
 
-/// Header with a level. In an answer to `Append` it is the highest one that the sender of the answer reads. In a
-/// request of `InstallSnapshot` it is that of the cluster, without which a member of 0.7.0 links no snapshot.
+/// Header of an answer to `Append`, with the highest level that its sender reads.
 const HEADER: &str = "setstone-level";
 
 /// A member runs a version that is too old for its cluster.

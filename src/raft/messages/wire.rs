@@ -20,9 +20,6 @@ use crate::raft::codec::{self, CodecError};
 use crate::raft::entry_times::WriteTimes;
 use crate::raft::types::{self, Entry, LogId, TypeConfig, Vote};
 
-/// Header of the answer to `Append`, without which a leader of 0.7.0 sends no notices (`peers::pipeline`).
-pub(crate) const NOTICES_HEADER: &str = "setstone-notices";
-
 /// A peer's answer to one append.
 pub(crate) type Appended = Result<Option<LogId>, AppendError<TypeConfig>>;
 

@@ -271,8 +271,7 @@ impl Peer {
             let (client, cluster) = (client(self.channel.clone()), self.machine.level());
             let may_read = |reads| self.state.levels.check(self.target, reads, cluster);
             let attempt = self.snapshots.metrics().sending_snapshot(self.target.0);
-            let sent =
-                snapshot::send(&self.snapshots, client, self.envelope(), vote, &transfer, cluster, may_read);
+            let sent = snapshot::send(&self.snapshots, client, self.envelope(), vote, &transfer, may_read);
             let status = match sent.await {
                 Ok(answer) => {
                     attempt.complete();

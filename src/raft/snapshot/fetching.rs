@@ -18,7 +18,7 @@ use super::receiving::fill;
 use super::transfer::Transfer;
 use super::{Store, check_cluster, name, unavailable};
 use crate::env::run_blocking;
-use crate::identity::{Level, NodeId};
+use crate::identity::NodeId;
 use crate::limits;
 use crate::proto::peer::{Envelope, SnapshotChunk};
 use crate::proto::repairs::repairs_client::RepairsClient;
@@ -53,13 +53,11 @@ impl Offers {
 }
 
 /// Offers `peer` a sound snapshot with the entry `at_least`: the one that it is fetching, or else the newest, after
-/// reading all of it. `mine` is this member, `level` that of the cluster, without which a peer of 0.7.0 links
-/// no snapshot.
+/// reading all of it. `mine` is this member.
 pub(in crate::raft) async fn offer(
     store: &Store,
     (mine, peer): (NodeId, NodeId),
     at_least: u64,
-    level: Level,
 ) -> Result<StateOffer, Status> {
     let is_current = |offered: &Transfer| !offered.hold.is_idle() && offered.hold.file().id.index >= at_least;
     let transfer = if let Some(begun) = store.offers.to(peer).filter(Transfer::has_begun).filter(is_current) {
@@ -74,7 +72,7 @@ pub(in crate::raft) async fn offer(
         transfer
     };
     let opened = transfer.open(store, mine.0).await?;
-    Ok(StateOffer { snapshot_id: opened.name, level: level.0 })
+    Ok(StateOffer { snapshot_id: opened.name })
 }
 
 /// Returns the bytes of an offered snapshot from an offset on.
@@ -98,7 +96,7 @@ pub(in crate::raft) async fn fetch(
     store: &Store,
     mut client: RepairsClient<Channel>,
     envelope: Envelope,
-    StateOffer { snapshot_id, .. }: StateOffer,
+    StateOffer { snapshot_id }: StateOffer,
 ) -> Result<(), Status> {
     let length = name::length(&snapshot_id).ok_or_else(|| unavailable("its offer has no length"))?;
     let (mut reached, mut progressed) = (0, Instant::now());

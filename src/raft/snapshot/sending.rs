@@ -41,14 +41,13 @@ impl Transfer {
 }
 
 /// Sends a snapshot: asks the receiver how much it already has, and sends the rest. Returns the receiver's
-/// vote and its boot. `level` is that of the cluster, and `may_read` refuses a receiver that reads too low a one.
+/// vote and its boot. `may_read` refuses a receiver that reads too low a level.
 pub(crate) async fn send(
     store: &Store,
     mut client: RaftClient<Channel>,
     envelope: Envelope,
     vote: Vote,
     transfer: &Transfer,
-    level: Level,
     may_read: impl Fn(Level) -> Result<(), TooOld>,
 ) -> Result<(Vote, (u64, u64)), Status> {
     let opened = transfer.open(store, envelope.from).await?;
@@ -76,11 +75,10 @@ pub(crate) async fn send(
     let first = SnapshotChunk { head: Some(head), offset, data: Bytes::new(), last: false };
     let chunks = futures::stream::iter([first]).chain(transfer.chunks(store, opened, offset).await?);
     let (progress, progressed) = watch::channel(());
-    let mut request = tonic::Request::new(chunks.inspect(move |chunk| {
+    let request = tonic::Request::new(chunks.inspect(move |chunk| {
         progress.send_replace(());
         sent.inc_by(chunk.data.len() as u64);
     }));
-    crate::raft::messages::peer_levels::set_level(request.metadata_mut(), level);
     let answer = tokio::select! {
         answer = client.install_snapshot(request) => answer,
         () = standstill(progressed, patience) => Err(Status::deadline_exceeded("the receiver hangs")),

@@ -8,7 +8,6 @@ use futures::StreamExt as _;
 use super::harness::*;
 use super::kept_log::{cut_beyond, next_snapshot};
 use super::snapshots::{one_lags_with, small_logs};
-use crate::identity::Level;
 use crate::limits;
 use crate::proto::repairs::FetchStateRequest;
 use crate::raft::Consensus;
@@ -104,7 +103,7 @@ async fn the_scrub_reads_its_snapshot_to_the_end_and_then_lets_it_go() {
 async fn an_offered_snapshot_outlasts_newer_ones_and_is_offered_again_to_its_reader() {
     let (cluster, consensus) = alone().await;
     let (store, mine) = (consensus.snapshots(), consensus.id());
-    let offer = async || snapshot::offer(store, (mine, mine), 0, Level::NEWEST).await.unwrap().snapshot_id;
+    let offer = async || snapshot::offer(store, (mine, mine), 0).await.unwrap().snapshot_id;
     let snapshot_id = offer().await;
     let request =
         FetchStateRequest { envelope: Some(consensus.mine().envelope(mine)), snapshot_id, offset: 0 };

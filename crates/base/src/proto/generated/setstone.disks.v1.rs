@@ -15,7 +15,7 @@ pub struct ConditionResponse {
     /// The member serves clients, and has had a leader recently.
     #[prost(bool, tag = "2")]
     pub is_able: bool,
-    /// Time for a write if the disk hangs or stays slow, and else 0. Members up to 0.4.0 omit it.
+    /// Time for a write if the disk hangs or stays slow, and else 0.
     #[prost(uint64, optional, tag = "3")]
     pub lasting_delay_micros: ::core::option::Option<u64>,
 }
@@ -158,7 +158,7 @@ pub mod disks_client {
                 .insert(GrpcMethod::new("setstone.disks.v1.Disks", "Condition"));
             self.inner.unary(req, path, codec).await
         }
-        /// For a member whose own disk has no timers, because it is new. Members up to 0.4.0 do not have this call.
+        /// For a member whose own disk has no timers, because it is new.
         pub async fn read_timers(
             &mut self,
             request: impl tonic::IntoRequest<super::TimersRequest>,
@@ -203,7 +203,7 @@ pub mod disks_server {
             tonic::Response<super::ConditionResponse>,
             tonic::Status,
         >;
-        /// For a member whose own disk has no timers, because it is new. Members up to 0.4.0 do not have this call.
+        /// For a member whose own disk has no timers, because it is new.
         async fn read_timers(
             &self,
             request: tonic::Request<super::TimersRequest>,

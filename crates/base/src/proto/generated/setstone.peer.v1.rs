@@ -50,7 +50,7 @@ pub struct AppendRequest {
     pub leader_commit: ::core::option::Option<LogId>,
     #[prost(message, repeated, tag = "5")]
     pub entries: ::prost::alloc::vec::Vec<Entry>,
-    /// The request only carries the commit, and gets no response. Only after the header `setstone-notices`.
+    /// The request only carries the commit, and gets no response.
     #[prost(bool, tag = "6")]
     pub is_notice: bool,
     /// Only in heartbeats: the members without which a majority answers the leader, and reaches it. Empty up to 0.6.0.
@@ -1030,8 +1030,7 @@ pub mod raft_client {
             self
         }
         /// Pipelined: requests and responses keep their order. The header `setstone-level` of the response has the highest
-        /// level that the receiver supports. It is no field, because the caller needs it before it sends a message. With the
-        /// header `setstone-notices`, the receiver understands `is_notice`, and `committed` in the responses that it gets.
+        /// level that the receiver supports. It is no field, because the caller needs it before it sends a message.
         pub async fn append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendRequest>,
@@ -1311,8 +1310,7 @@ pub mod raft_server {
             + std::marker::Send
             + 'static;
         /// Pipelined: requests and responses keep their order. The header `setstone-level` of the response has the highest
-        /// level that the receiver supports. It is no field, because the caller needs it before it sends a message. With the
-        /// header `setstone-notices`, the receiver understands `is_notice`, and `committed` in the responses that it gets.
+        /// level that the receiver supports. It is no field, because the caller needs it before it sends a message.
         async fn append(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,

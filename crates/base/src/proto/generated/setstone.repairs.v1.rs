@@ -11,9 +11,6 @@ pub struct OfferStateRequest {
 pub struct StateOffer {
     #[prost(string, tag = "1")]
     pub snapshot_id: ::prost::alloc::string::String,
-    /// Level of the cluster.
-    #[prost(uint32, tag = "2")]
-    pub level: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FetchStateRequest {

@@ -1,9 +1,7 @@
 //! How much of its quota a store uses.
 
-/// The header with which a member that has `--compact-near-quota` answers `Status`. Clients of 0.7.0 read the room
-/// only beside it.
-pub const COMPACTS_HEADER: &str = "setstone-compact-near-quota";
-/// The header in which that member tells how many bytes of live data it can still take by compacting its history.
+/// The header in which a member with `--compact-near-quota` answers `Status`: the bytes of live data that it can still take
+/// by compacting its history.
 pub const ROOM_HEADER: &str = "setstone-room";
 /// The header with which a request for `Status` asks that member to survey its history first.
 pub const SURVEY_HEADER: &str = "setstone-survey";
