@@ -18,7 +18,7 @@ pub enum Request {
     CutOver,
     /// `migrate --abort`
     Abort,
-    /// `standby follow`, and `migrate --standby`
+    /// `standby follow`
     Follow,
     /// `standby promote --dry-run`
     CheckPromotion,

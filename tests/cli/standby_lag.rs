@@ -48,7 +48,7 @@ async fn a_distant_standby_lags_by_less_than_a_second() {
     let link = Link::start(Duration::from_millis(40));
     link.lead_to(near.endpoints().pods[0].strip_prefix("http://"));
     let arguments =
-        ["migrate", "--standby", "--from", &link.address, "--endpoints", &far.endpoints().pods.join(",")];
+        ["standby", "follow", "--from", &link.address, "--endpoints", &far.endpoints().pods.join(",")];
     let mut follower = Process::start(&mut setstone(&arguments));
     follower.says("0 behind").await;
     primary.grant(1, 3_600).await.unwrap();

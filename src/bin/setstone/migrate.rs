@@ -36,9 +36,6 @@ pub(super) struct Arguments {
     /// Client addresses of the etcd, separated by commas
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present = "abort")]
     from: Option<String>,
-    /// The same as `standby follow`. The chart of 0.7.0 runs it
-    #[arg(long, hide = true, conflicts_with_all = ["cut_over", "check", "abort", "overwrite"])]
-    standby: bool,
     /// Discard the data of a cluster that follows, load the source as it is now, and exit. It does not ask
     #[arg(long, conflicts_with_all = ["cut_over", "check", "abort"])]
     overwrite: bool,
@@ -89,7 +86,7 @@ pub(super) async fn run(
         let done = request(arguments).run(old.as_ref(), &mut actions).await;
         done.map_err(|failed| session::failure(&failed, &actions.progress))
     };
-    session::finish(Box::pin(command), arguments.standby, global, out).await
+    session::finish(Box::pin(command), false, global, out).await
 }
 
 fn request(arguments: &Arguments) -> Request {
@@ -97,7 +94,6 @@ fn request(arguments: &Arguments) -> Request {
         Arguments { check: true, cut_over: true, .. } => Request::CheckCutOver,
         Arguments { check: true, .. } => Request::Check,
         Arguments { cut_over: true, .. } => Request::CutOver,
-        Arguments { standby: true, .. } => Request::Follow,
         Arguments { overwrite: true, .. } => Request::Reload,
         Arguments { abort: true, .. } => Request::Abort,
         _ => Request::Move,
@@ -122,7 +118,6 @@ mod tests {
             "--from a:1 --cut-over --leave-source-open",
             "--from a:1 --check",
             "--abort",
-            "--from a:1 --standby",
             "--from a:1 --overwrite",
         ] {
             assert!(is_valid(good), "{good}");
@@ -135,7 +130,7 @@ mod tests {
             "--from a:1 --promote",
             "--from a:1 --force",
             "--from a:1 --demote",
-            "--from a:1 --standby --overwrite",
+            "--from a:1 --standby",
             "--abort --from a:1",
             "--abort --cut-over",
             "--from a:1 --stop-writes",

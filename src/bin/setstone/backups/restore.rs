@@ -19,7 +19,6 @@ use setstone_base::env::clock::SystemClock;
 use setstone_base::env::tasks::Threads;
 use setstone_base::error::Error;
 use setstone_base::identity::ClusterId;
-use setstone_mvcc::auth::ROOT_USER_LEVEL;
 
 use super::restore_keys::{self, Wish};
 use crate::Global;
@@ -118,7 +117,6 @@ pub(crate) async fn run(
         return preview::run(&saved, &survey, content, global, out).await;
     }
     if !survey.head.auth_enabled && store.auth_status().await?.value.enabled {
-        check_keeps_root(&connection).await?;
         eprintln!(
             "The backup has no authentication. It stays on, and the user root keeps its present password."
         );
@@ -147,19 +145,6 @@ pub(crate) async fn run(
     );
     output::print_answer(out, global, &answer, document, &text)?;
     Ok(Exit::Ok)
-}
-
-/// Refuses a member that would turn authentication off with the restore.
-async fn check_keeps_root(member: &Connection) -> Result<(), Failure> {
-    let member = member.version().await?;
-    if member.newest_level >= ROOT_USER_LEVEL {
-        return Ok(());
-    }
-    let text = format!(
-        "the backup has no authentication, and the leader's version {} would turn it off; upgrade the members first",
-        member.version
-    );
-    Err(Failure::new(Exit::Failed, text))
 }
 
 /// Records that the cluster has taken over from another one, if both make their backups to this folder.
