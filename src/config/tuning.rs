@@ -101,11 +101,11 @@ impl Tuning {
             ));
         }
         self.maintenance.validate()?;
-        if self.log_segment_bytes < limits::PEER_MESSAGE_BYTES as u64 {
+        if self.log_segment_bytes < limits::LOG_SEGMENT_MIN_BYTES as u64 {
             return Err(format!(
                 "a log segment of {} bytes is too small; use at least {}",
                 self.log_segment_bytes,
-                limits::PEER_MESSAGE_BYTES
+                limits::LOG_SEGMENT_MIN_BYTES
             ));
         }
         Ok(())

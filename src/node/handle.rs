@@ -16,7 +16,6 @@ use crate::env::Env;
 use crate::env::kubernetes::Kubernetes;
 use crate::error::{Error, StartError};
 use crate::metrics::Metrics;
-use crate::raft::access::AccessState;
 
 /// A running member. [`Node::builder`] and [`Node::start`] start one.
 ///
@@ -89,13 +88,6 @@ impl Node {
     /// Returns the metrics of this member.
     pub fn metrics(&self) -> &Metrics {
         &self.life.lasting.metrics
-    }
-
-    /// Returns whether authentication is enabled in this member's state. During the start, that state may be empty
-    /// or old.
-    #[deprecated(note = "returns false while the member starts; use `Node::requires_authentication`")]
-    pub fn is_auth_enabled(&self) -> bool {
-        self.life.instance().gate.access().is_some_and(AccessState::is_enabled)
     }
 
     /// Returns whether callers must authenticate.

@@ -24,7 +24,7 @@ pub fn with_short_logs(count: u16) -> Members {
         member.config.tuning = Tuning {
             log_bytes_before_snapshot: MIB,
             log_entries_kept: 5,
-            log_segment_bytes: setstone_base::limits::PEER_MESSAGE_BYTES as u64,
+            log_segment_bytes: setstone_base::limits::LOG_SEGMENT_MIN_BYTES as u64,
             maintenance: Maintenance { disk_reserve_bytes: 4 * MIB, ..Maintenance::default() },
             ..Tuning::default()
         };

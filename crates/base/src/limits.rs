@@ -145,9 +145,8 @@ pub const ELECTION_MIN: Duration = Duration::from_millis(400);
 /// Maximum election timeout: the silence after which a leader counts as gone on a fast network.
 pub const ELECTION_MAX: Duration = Duration::from_millis(800);
 
-/// Maximum size of a message that Setstone 0.1 accepts from other members, in bytes. This version accepts
-/// [`LARGEST_ENTRY_BYTES`].
-pub const PEER_MESSAGE_BYTES: usize = 8 << 20;
+/// Smallest size of a log segment, in bytes.
+pub const LOG_SEGMENT_MIN_BYTES: usize = 8 << 20;
 /// Maximum size of the entries in one append message, in bytes. A single entry may be larger.
 pub const APPEND_BYTES: usize = 1 << 20;
 /// Maximum number of append messages to one peer without an answer. A follower's openraft takes as many at a time.

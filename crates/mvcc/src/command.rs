@@ -9,7 +9,7 @@ use super::auth::{AuthCommand, By, Principal};
 use super::cluster_state::cluster::ClusterCommand;
 use super::key_index::prefix_limits::LimitCommand;
 use super::lease::LeaseCommand;
-pub use super::reply::{OperationResult, Outcome, Rejection, Reply};
+pub use super::reply::{Lifetime, OperationResult, Outcome, Rejection, Reply};
 use super::restore::RestoreCommand;
 
 /// A command with its sender. Permissions are checked again when the command is applied.

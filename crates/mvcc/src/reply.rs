@@ -2,7 +2,7 @@
 
 /// Result of one operation of a transaction.
 pub use setstone_client::mvcc::command::Outcome as OperationResult;
-pub use setstone_client::mvcc::command::{Deleted, Lifetime, RangeResult, TxnResult};
+pub use setstone_client::mvcc::command::{Deleted, RangeResult, TxnResult};
 use setstone_client::mvcc::{KeyValue, alarm::Alarm};
 
 use super::refusal::Refusal;
@@ -48,6 +48,20 @@ pub enum Outcome {
         token: String,
         revision: u64,
     },
+}
+
+/// Remaining time of a lease, as known to the leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lifetime {
+    /// Remaining whole seconds; -1 if the lease does not exist.
+    pub ttl: i64,
+    /// Time to live in seconds, as granted; 0 if the lease does not exist.
+    pub granted: i64,
+}
+
+impl Lifetime {
+    /// Value for a lease that does not exist.
+    pub const UNKNOWN: Self = Self { ttl: -1, granted: 0 };
 }
 
 /// Reason why a request in the log has no reply.

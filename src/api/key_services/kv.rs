@@ -72,7 +72,7 @@ async fn read(api: &Context, caller: &Caller, answers: &Answers, range: &Range) 
     let Partial { result, lists } =
         api.store.range(range.clone()).await.map_err(|error| texts::failure(&error))?;
     if lists.is_none() {
-        return encode(api.header(result.revision, 0), OperationResult::Range(result), answers);
+        return Ok(encode(api.header(result.revision, 0), OperationResult::Range(result), answers));
     }
     Box::pin(complete(api, caller, answers, OperationResult::Range(result), lists, None)).await
 }
@@ -251,7 +251,7 @@ async fn complete(
         (None, OperationResult::Txn(txn)) => Ok(api.header(txn.revision, 0)),
         (None, _) => Err(convert::unexpected()),
     };
-    let Some(mut lists) = lists else { return encode(header(&outcome)?, outcome, answers) };
+    let Some(mut lists) = lists else { return Ok(encode(header(&outcome)?, outcome, answers)) };
     let answers = caller.account.answers();
     let _reading = running::enter(Stage::Read);
     // Boxed, because it would enlarge the future of every call.
@@ -262,13 +262,13 @@ async fn complete(
     let is_short = lists.is_kept() && !Threshold::ShortAnswerBytes.is_exceeded_by(bytes);
     lists.complete(&mut outcome, is_short);
     if is_short {
-        return encode(header(&outcome)?, outcome, &answers);
+        return Ok(encode(header(&outcome)?, outcome, &answers));
     }
-    Answer::long(operation(header(&outcome)?, outcome)?, lists, answers, written.is_some())
+    Answer::long(operation(header(&outcome)?, outcome), lists, answers, written.is_some())
 }
 
-fn operation(header: pb::ResponseHeader, outcome: OperationResult) -> Result<Operation, Failure> {
-    Ok(match outcome {
+fn operation(header: pb::ResponseHeader, outcome: OperationResult) -> Operation {
+    match outcome {
         OperationResult::Range(result) => Operation::ResponseRange(convert::range_response(header, result)),
         OperationResult::Put(previous) => Operation::ResponsePut(pb::PutResponse {
             header: Some(header),
@@ -277,23 +277,18 @@ fn operation(header: pb::ResponseHeader, outcome: OperationResult) -> Result<Ope
         OperationResult::DeleteRange(deleted) => {
             Operation::ResponseDeleteRange(convert::delete_response(header, deleted))
         }
-        OperationResult::Txn(result) => Operation::ResponseTxn(convert::txn_response(header, result)?),
-        _ => return Err(convert::unexpected()),
-    })
+        OperationResult::Txn(result) => Operation::ResponseTxn(convert::txn_response(header, result)),
+    }
 }
 
 /// Encodes an outcome that has all of its pairs.
-fn encode(
-    header: pb::ResponseHeader,
-    outcome: OperationResult,
-    answers: &Answers,
-) -> Result<Answer, Failure> {
-    match operation(header, outcome)? {
+fn encode(header: pb::ResponseHeader, outcome: OperationResult, answers: &Answers) -> Answer {
+    match operation(header, outcome) {
         Operation::ResponseRange(pb::RangeResponse { header, kvs, more, count }) => {
             let before = pb::RangeResponse { header, ..pb::RangeResponse::default() };
             let after = pb::RangeResponse { more, count, ..pb::RangeResponse::default() };
-            Ok(encode_list(&before, (RANGE_KVS, kvs), &after, answers).into())
+            encode_list(&before, (RANGE_KVS, kvs), &after, answers).into()
         }
-        other => Ok(answers.count(response::encode(&other)).into()),
+        other => answers.count(response::encode(&other)).into(),
     }
 }

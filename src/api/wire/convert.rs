@@ -203,7 +203,7 @@ pub(in crate::api) fn delete_response(
 pub(in crate::api) fn txn_response(
     header: pb::ResponseHeader,
     result: command::TxnResult,
-) -> Result<pb::TxnResponse, Failure> {
+) -> pb::TxnResponse {
     let of = |revision| pb::ResponseHeader { revision, ..pb::ResponseHeader::default() };
     let mut responses = Vec::with_capacity(result.outcomes.len());
     for outcome in result.outcomes {
@@ -219,22 +219,12 @@ pub(in crate::api) fn txn_response(
                 OpResponse::ResponseDeleteRange(delete_response(of(deleted.revision), deleted))
             }
             command::OperationResult::Txn(nested) => {
-                OpResponse::ResponseTxn(txn_response(pb::ResponseHeader::default(), nested)?)
+                OpResponse::ResponseTxn(txn_response(pb::ResponseHeader::default(), nested))
             }
-            // No operation of a transaction has these outcomes.
-            command::OperationResult::Compact
-            | command::OperationResult::Granted { .. }
-            | command::OperationResult::Lease
-            | command::OperationResult::Lifetime(_)
-            | command::OperationResult::Cluster
-            | command::OperationResult::Alarms(_)
-            | command::OperationResult::Admitted(_)
-            | command::OperationResult::Auth
-            | command::OperationResult::Authenticated { .. } => return Err(unexpected()),
         };
         responses.push(pb::ResponseOp { response: Some(response) });
     }
-    Ok(pb::TxnResponse { header: Some(header), succeeded: result.succeeded, responses })
+    pb::TxnResponse { header: Some(header), succeeded: result.succeeded, responses }
 }
 
 /// Converts a member.

@@ -175,7 +175,7 @@ fn headers_inside_a_transaction_have_a_revision_only() {
             command::OperationResult::Txn(nested),
         ],
     };
-    let response = txn_response(header, result).unwrap();
+    let response = txn_response(header, result);
     assert_eq!(response.header, Some(header));
     let headers: Vec<_> = response
         .responses
@@ -189,13 +189,6 @@ fn headers_inside_a_transaction_have_a_revision_only() {
         .collect();
     let only = |revision| Some(pb::ResponseHeader { revision, ..pb::ResponseHeader::default() });
     assert_eq!(headers, [only(9), only(8), only(0)]);
-
-    let odd = command::TxnResult {
-        succeeded: true,
-        revision: 1,
-        outcomes: vec![command::OperationResult::Compact],
-    };
-    assert_eq!(txn_response(header, odd).unwrap_err().code, Code::Internal);
 }
 
 #[test]

@@ -335,8 +335,6 @@ fn operation_to_wire(result: OperationResult) -> peer::Outcome {
             revision: txn.revision,
             outcomes: txn.outcomes.into_iter().map(operation_to_wire).collect(),
         }),
-        // No operation has another result. The receiver refuses an empty one.
-        _ => return peer::Outcome::default(),
     };
     peer::Outcome { outcome: Some(outcome) }
 }

@@ -64,7 +64,7 @@ async fn a_reply_that_is_dropped_says_that_the_outcome_is_unknown() {
 async fn the_largest_batches_pass_between_members() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let large = "x".repeat(limits::PEER_MESSAGE_BYTES + 1);
+    let large = "x".repeat(limits::LOG_SEGMENT_MIN_BYTES + 1);
     let nearly = "y".repeat(limits::BATCH_BYTES - 200);
     // A batch that is nearly full takes one more request of any size, also from a follower.
     for member in [leader, (leader + 1) % 3] {

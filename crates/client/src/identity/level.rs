@@ -13,12 +13,6 @@ pub struct Level(pub u32);
 impl Level {
     /// The level of Setstone 0.1.
     pub const FIRST: Self = Self(1);
-    /// The first level with restores of the whole content.
-    pub const RESTORE: Self = Self(2);
-    /// The first level with snapshots that share files with the state.
-    pub const LINKED_SNAPSHOTS: Self = Self(2);
-    /// The first level at which members compare digests of their content.
-    pub const DIGESTS: Self = Self(3);
     /// The highest level that this version reads.
     pub const NEWEST: Self = Self(6);
 

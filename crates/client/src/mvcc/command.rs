@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 pub use super::refusal::Refusal;
-pub use super::reply::{Deleted, Lifetime, Outcome, RangeResult, TxnResult};
+pub use super::reply::{Deleted, Outcome, RangeResult, TxnResult};
 
 /// Write of one key. The fields are those of etcd's `PutRequest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

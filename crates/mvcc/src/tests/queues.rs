@@ -92,7 +92,7 @@ fn what_was_created_again_is_somebody_elses() {
 #[test]
 fn an_answer_to_something_else_is_none() {
     let place = Place::new(b"q", 1);
-    let result = TxnResult { succeeded: true, revision: 1, outcomes: vec![OperationResult::Lease] };
+    let result = TxnResult { succeeded: true, revision: 1, outcomes: vec![OperationResult::Put(None)] };
     assert_eq!(place.joined(&result), None);
     assert_eq!(place.standing(1, &result), None);
 }

@@ -90,16 +90,6 @@ impl Fill for OperationResult {
             Self::DeleteRange(deleted) => deleted.fill(next),
             Self::Range(range) => range.fill(next),
             Self::Txn(txn) => txn.fill(next),
-            // No operation has these results.
-            Self::Compact
-            | Self::Granted { .. }
-            | Self::Lease
-            | Self::Lifetime(_)
-            | Self::Cluster
-            | Self::Alarms(_)
-            | Self::Admitted(_)
-            | Self::Auth
-            | Self::Authenticated { .. } => {}
         }
     }
 }

@@ -110,7 +110,7 @@ impl EntryRun<'_> {
             let has_own_auth = self.state.succession().is_none_or(|now| !now.source_has_auth);
             self.auth_events.extend(self.state.auth.replace(accounts, has_own_auth, &mut self.auth));
             self.edit_succession(|now| now.source_has_auth = accounts.enabled);
-            // Otherwise a follower of 0.4.0 would load a snapshot.
+            // It is part of the entry's result, so every version must set it.
             self.state.following.iter_mut().for_each(|source| source.auth_revision = accounts.revision);
         }
         if let Some(theirs) = &portion.limits {

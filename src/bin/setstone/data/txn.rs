@@ -150,8 +150,6 @@ fn print_outcomes(
                 writeln!(out, "{number}. txn: {}", if inner.succeeded { "success" } else { "failure" })?;
                 print_outcomes(inner, encoding, &format!("{number}."), out)?;
             }
-            // Transactions have no other operations.
-            _ => {}
         }
     }
     Ok(())
@@ -167,7 +165,6 @@ fn txn_json(result: &TxnResult, encoding: Encoding) -> Value {
             OperationResult::Put(Some(kv)) => json!({ "put": { "prev_kv": pair_json(kv, encoding, true) } }),
             OperationResult::DeleteRange(deleted) => json!({ "del": del::deleted_json(deleted, encoding) }),
             OperationResult::Txn(inner) => json!({ "txn": txn_json(inner, encoding) }),
-            _ => json!({}),
         })
         .collect();
     json!({ "succeeded": result.succeeded, "responses": responses })

@@ -113,8 +113,6 @@ impl Prefix {
             Outcome::Put(previous) => Outcome::Put(previous.map(|pair| self.pair(pair))),
             Outcome::DeleteRange(deleted) => Outcome::DeleteRange(self.deleted(deleted)),
             Outcome::Txn(result) => Outcome::Txn(self.txn_result(result)),
-            // Has no key, and is no result of a transaction.
-            other => other,
         };
         TxnResult { outcomes: result.outcomes.into_iter().map(outcome).collect(), ..result }
     }

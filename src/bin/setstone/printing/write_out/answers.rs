@@ -174,8 +174,6 @@ pub(crate) fn txn(header: &Header, result: &TxnResult, hex: bool) -> Shown {
                 ("response_delete_range", deleted(&inner(value.revision), value, hex))
             }
             Outcome::Txn(value) => ("response_txn", txn(&inner(value.revision), value, hex)),
-            // Transactions have no other operations.
-            _ => continue,
         };
         simple.push(b'\n');
         simple.extend(shown.simple);
