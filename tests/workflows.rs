@@ -35,3 +35,28 @@ fn without_arguments_the_script_runs_every_step() {
     let defaults = script.lines().find_map(|line| line.strip_prefix("[ $# -gt 0 ] || set -- ")).unwrap();
     assert_eq!(sorted(defaults.split_whitespace()), steps(&script));
 }
+
+#[test]
+fn each_version_of_a_language_is_the_same_everywhere() {
+    let action: serde_json::Value =
+        serde_saphyr::from_str(&read(".github/actions/prepare/action.yml")).unwrap();
+    let steps = action.pointer("/runs/steps").unwrap().as_array().unwrap();
+    let version = |name: &str| steps.iter().find_map(|step| step["with"][name].as_str()).unwrap();
+    let modules = ["benches/in-use", "tests/clients/go", "tests/collector", "tests/tools/apiserver"];
+    for module in
+        modules.into_iter().chain(["tests/tools/etcd", "tests/tools/etcd/3.5", "tests/tools/etcd/3.6"])
+    {
+        let expected = format!("\ngo {}.0\n", version("go-version"));
+        assert!(read(&format!("{module}/go.mod")).contains(&expected), "{module}");
+    }
+    assert!(read("tests/clients/java/pom.xml").contains(&format!("release>{}<", version("java-version"))));
+    let rust = env!("CARGO_PKG_RUST_VERSION");
+    let dockerfile = read("Dockerfile");
+    let images: Vec<_> =
+        dockerfile.split_whitespace().filter_map(|word| word.strip_prefix("rust:")).collect();
+    assert_eq!(images, [rust; 2]);
+    for workflow in ["all", "ci", "release"] {
+        let text = read(&format!(".github/workflows/{workflow}.yml"));
+        assert!(!text.contains("actions/setup-") && !text.contains("rustup"), "{workflow}");
+    }
+}

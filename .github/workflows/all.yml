@@ -40,16 +40,16 @@ jobs:
           - drill standby
     steps:
       # All history, because several steps build or read the released commits.
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0
       - uses: ./.github/actions/prepare
       # As root, because the tests install packages, mount file systems and create namespaces.
       - name: Check and test
-        run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/all ${{ matrix.steps }}
+        run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" CI=true .ci/all ${{ matrix.steps }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: kubernetes-failures-${{ strategy.job-index }}
           path: target/kubernetes-failures

@@ -19,10 +19,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - uses: ./.github/actions/prepare
       # As root, because the tests install packages, mount file systems and create namespaces.
       - name: Check and test
-        run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run
+        run: sudo env "PATH=$PATH" "HOME=$HOME" "JAVA_HOME=$JAVA_HOME" CI=true .ci/run

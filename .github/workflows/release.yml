@@ -18,25 +18,21 @@ env:
   CHART_REPOSITORY: ${{ vars.CHART_REPOSITORY }}
   REGISTRY_USER: ${{ vars.REGISTRY_USER }}
   REPOSITORY_URL: ${{ github.server_url }}/${{ github.repository }}
-  RUST_VERSION: 1.100.1
-  HELM_VERSION: v3.22.2
 
 jobs:
   settings:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - run: packages/publish check
         env:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
-      - uses: azure/setup-helm@v4
-        with:
-          version: ${{ env.HELM_VERSION }}
-      - run: packages/chart "$IMAGE"
+      - uses: ./.github/actions/prepare
+      - run: HELM=$(tests/tools/helm) packages/chart "$IMAGE"
 
   tests:
     needs: settings
@@ -48,22 +44,17 @@ jobs:
     timeout-minutes: 240
     steps:
       # All history, because cargo fetches from this checkout, and the binary takes its version from the tag.
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
           fetch-depth: 0
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.27.5"
-          cache: false
-      - run: rustup toolchain install "$RUST_VERSION" --profile minimal --component llvm-tools && rustup default "$RUST_VERSION"
+      - uses: ./.github/actions/prepare
       # As root, because the checks install packages and create namespaces.
       - name: Record a profile, build the archives, install the crates, and use both
         run: |
-          sudo apt-get update -q
           profile=$(sudo env "PATH=$PATH" "HOME=$HOME" packages/profile)
           sudo env "PATH=$PATH" "HOME=$HOME" CI=true "PGO=$profile" .ci/all packages cargo-install
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: packages
           path: target/packages
@@ -74,16 +65,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/packages
       # To start the image for arm64.
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - run: packages/publish image
         env:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
@@ -93,13 +84,11 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: azure/setup-helm@v4
-        with:
-          version: ${{ env.HELM_VERSION }}
-      - run: packages/publish chart
+      - uses: ./.github/actions/prepare
+      - run: HELM=$(tests/tools/helm) packages/publish chart
         env:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
 
@@ -110,10 +99,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - run: rustup toolchain install "$RUST_VERSION" --profile minimal && rustup default "$RUST_VERSION"
+      - uses: ./.github/actions/prepare
       - run: packages/publish crates
         env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
@@ -125,10 +114,10 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: packages
           path: target/packages

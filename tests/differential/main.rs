@@ -1,7 +1,7 @@
 //! Runs the same random programs of calls against a real etcd and against one of our nodes. Compares every
 //! answer, every watch stream and the final state.
 //!
-//! `ETCD_BIN` names the directory with the binaries of etcd 3.7.3. `.ci/tests` provides it.
+//! `ETCD_BIN` names the directory with the binaries of etcd. `.ci/tests` provides it.
 //! `DIFFERENTIAL_SEEDS` (`0..4`) and `DIFFERENTIAL_CALLS` extend the run. Equal seeds make equal programs.
 //!
 //! * `etcd.rs`: the etcd process

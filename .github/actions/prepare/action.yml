@@ -1,5 +1,5 @@
 name: Prepare the runner
-description: Provides what `.ci/run` and `.ci/all` expect, which is Rust, Go, micromamba and disk space.
+description: Provides the languages, micromamba and disk space. `Cargo.toml` names the version of Rust, and this file the others.
 
 runs:
   using: composite
@@ -8,11 +8,21 @@ runs:
     - name: Remove unused SDKs
       shell: bash
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with:
-        go-version: "1.27.5"
+        go-version: "1.27"
         cache: false
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: actions/setup-java@v6
+      with:
+        distribution: temurin
+        java-version: "25"
+    - uses: actions/setup-node@v7
+      with:
+        node-version: "26"
+    - uses: actions/setup-python@v7
+      with:
+        python-version: "3.15"
+    - uses: mamba-org/setup-micromamba@v3
       with:
         micromamba-version: 2.9.0-0
         init-shell: none
@@ -20,8 +30,9 @@ runs:
     - name: Install Rust
       shell: bash
       run: |
-        rustup toolchain install 1.100.1 --profile minimal --component clippy,rustfmt
-        rustup default 1.100.1
+        version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+        rustup toolchain install "$version" --profile minimal --component clippy,rustfmt,llvm-tools
+        rustup default "$version"
     - name: Update the package lists
       shell: bash
       run: sudo apt-get update -q
