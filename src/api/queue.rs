@@ -24,7 +24,7 @@ use super::wire::{convert, texts};
 use crate::audit::{Action, Audit, Operation, Subject};
 use crate::budget::{Pool, Share, Slot};
 use crate::dismissal::{Dismissal, Ending};
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::limits;
 use crate::mvcc::auth::Principal;
 use crate::mvcc::command::{Command, Compare, Operand, Outcome, Put, Request, Txn, TxnOp, TxnResult};
@@ -295,7 +295,7 @@ impl Waiter {
         let left = tokio::time::timeout(limit, left).await.unwrap_or_else(|_| Err(texts::TIMED_OUT.into()));
         match &left {
             Ok((result, at)) if result.succeeded => self.log_withdrawal(Ok(Some(at.revision))),
-            Err(failure) if failure.text == texts::TIMED_OUT.text => self.log_withdrawal(Err(&failure.text)),
+            Err(failure) if failure.reason == Reason::TimedOut => self.log_withdrawal(Err(&failure.text)),
             // Nothing was deleted.
             Ok(_) | Err(_) => {}
         }
@@ -382,9 +382,5 @@ pub(super) fn failed(error: &Error) -> Failure {
 
 /// Removes the code of a failure; see [`failed`].
 pub(super) fn without_code(failure: Failure) -> Failure {
-    if failure == Failure::from(texts::STOPPED) {
-        failure
-    } else {
-        Failure { code: Code::Unknown, ..failure }
-    }
+    if failure.reason == Reason::Stopped { failure } else { Failure { code: Code::Unknown, ..failure } }
 }

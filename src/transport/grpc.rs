@@ -15,12 +15,11 @@ use http::{HeaderValue, Request, Response};
 use http_body::Body;
 use http_body_util::BodyExt;
 use prost::Message;
+use setstone_client::internal::{MESSAGE_TOO_LARGE, Reason};
 use tonic::Code;
 
 use super::encoded::Encoded;
 pub use super::encoded::PREFIX_BYTES;
-pub use super::gzip::TOO_LARGE;
-pub use super::inbound::BUSY;
 use super::inbound::{Inbound, reserve};
 use super::status::{Failure, trailers};
 use super::unread::Answers;
@@ -125,8 +124,8 @@ pub(super) fn message_length(first: &[u8], limit: usize) -> Result<(bool, usize)
     }
     let length = u32::from_be_bytes([a, b, c, d]) as usize;
     if length > limit {
-        let text = format!("{TOO_LARGE} ({length} vs. {limit})");
-        return Err(Failure::new(Code::ResourceExhausted, text));
+        let text = format!("{MESSAGE_TOO_LARGE} ({length} vs. {limit})");
+        return Err(Failure::new(Code::ResourceExhausted, text).because(Reason::MessageTooLarge));
     }
     Ok((compressed == 1, length))
 }
@@ -202,7 +201,7 @@ pub(crate) struct LacksLeader;
 pub fn failure(failure: &Failure) -> Response<AnswerBody> {
     let mut response = Response::new(AnswerBody::Empty);
     *response.headers_mut() = trailers(failure);
-    if failure.lacks_leader {
+    if failure.lacks_leader() {
         response.extensions_mut().insert(LacksLeader);
     }
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(MEDIA_TYPE));
@@ -300,7 +299,7 @@ mod tests {
         };
         let failure = received(pieces(vec![claim(2_200_010)])).await.unwrap_err();
         let text = "grpc: received message larger than max (2200010 vs. 2097152)";
-        assert_eq!(failure, Failure::new(Code::ResourceExhausted, text));
+        assert_eq!(failure, Failure::new(Code::ResourceExhausted, text).because(Reason::MessageTooLarge));
 
         let failure = received(pieces(vec![vec![1, 0, 0, 0, 0]])).await.unwrap_err();
         assert_eq!(failure.code, Code::Internal, "compressed, and no gzip");

@@ -7,14 +7,12 @@ use flate2::Compression;
 use flate2::bufread::GzDecoder;
 use flate2::write::GzEncoder;
 use http::{HeaderMap, HeaderValue};
+use setstone_client::internal::{MESSAGE_TOO_LARGE, Reason};
 use tonic::Code;
 
 use super::Failure;
 use super::encoded::{Encoded, PREFIX_BYTES};
 use crate::limits;
-
-/// Beginning of the error text for a message above the limit. The text is grpc-go's.
-pub const TOO_LARGE: &str = "grpc: received message larger than max";
 
 /// Size below which a message is not compressed, in bytes. Each compression sets up about 250 KB of tables.
 const WORTHWHILE_BYTES: usize = 256;
@@ -54,8 +52,8 @@ pub(super) fn decompress(mut compressed: &[u8], limit: usize) -> Result<Bytes, F
         let mut member = GzDecoder::new(&mut compressed).take((limit - message.len()) as u64 + 1);
         member.read_to_end(&mut message).map_err(|error| failed(error.to_string()))?;
         if message.len() > limit {
-            let text = format!("{TOO_LARGE} after decompression ({} vs. {limit})", message.len());
-            return Err(Failure::new(Code::ResourceExhausted, text));
+            let text = format!("{MESSAGE_TOO_LARGE} after decompression ({} vs. {limit})", message.len());
+            return Err(Failure::new(Code::ResourceExhausted, text).because(Reason::MessageTooLarge));
         }
         if compressed.is_empty() {
             return Ok(message.into());

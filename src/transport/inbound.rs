@@ -1,15 +1,13 @@
 //! How large a client's message may be, and the memory that it takes while it arrives.
 
 use bytes::Bytes;
+use setstone_client::internal::{INBOUND_BUSY, Reason};
 use tonic::Code;
 
 use super::{Failure, gzip};
 use crate::budget::Charge;
 use crate::env::workers;
 use crate::limits;
-
-/// Text of the failure when the messages that a client sends at once take all the memory that it may have.
-pub const BUSY: &str = "too many large requests arrive at once; try again";
 
 /// The limits of a port for received messages. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -51,7 +49,11 @@ impl Inbound {
 /// memory may be behind this one in the connection.
 pub(super) fn reserve(held: &mut Option<Charge>, bytes: usize) -> Result<(), Failure> {
     let fits = held.as_mut().is_none_or(|held| held.try_resize(bytes));
-    if fits { Ok(()) } else { Err(Failure::new(Code::ResourceExhausted, BUSY)) }
+    if fits {
+        Ok(())
+    } else {
+        Err(Failure::new(Code::ResourceExhausted, INBOUND_BUSY).because(Reason::InboundBusy))
+    }
 }
 
 #[cfg(test)]
@@ -72,8 +74,8 @@ mod tests {
         let mut first = Some(share.charge(Use::Passing(Window::Calls), 0));
         assert_eq!(inbound.decompress(compressed, &mut first).unwrap().len(), zeros.len());
         let mut second = Some(share.charge(Use::Passing(Window::Calls), 0));
-        assert_eq!(inbound.decompress(compressed, &mut second).unwrap_err().text, BUSY);
+        assert_eq!(inbound.decompress(compressed, &mut second).unwrap_err().reason, Reason::InboundBusy);
         let failure = Inbound::default().decompress(compressed, &mut None).unwrap_err();
-        assert!(failure.text.starts_with(gzip::TOO_LARGE), "{failure}");
+        assert_eq!(failure.reason, Reason::MessageTooLarge);
     }
 }

@@ -96,7 +96,7 @@ where
 pub(crate) fn decompressed(body: RequestBody) -> RequestBody {
     let frames = futures::stream::try_unfold(Messages::new(body), |mut messages| async move {
         let next = messages.next_encoded().await;
-        let next = next.map_err(|Failure { code, text, .. }| tonic::Status::new(code, text))?;
+        let next = next.map_err(tonic::Status::from)?;
         Ok::<_, BodyError>(next.map(|message| {
             let prefixed = [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat();
             (Frame::data(Bytes::from(prefixed)), messages)
@@ -161,11 +161,11 @@ mod tests {
         let mut first = Messages::with_values(wire(), &share);
         assert_eq!(first.next::<Sample>().await.unwrap().unwrap().0, samples[0]);
         let refused = Messages::with_values(wire(), &share).next_encoded().await.map(drop).unwrap_err();
-        assert_eq!(refused.text, grpc::BUSY);
+        assert_eq!(refused.reason, crate::error::Reason::InboundBusy);
         assert_eq!(first.next::<Sample>().await.unwrap().unwrap().0, samples[1]);
         assert!(Messages::with_values(wire(), &share).next_encoded().await.is_ok());
         let mut too_large = Messages::with_values(body(vec![vec![0, 0x7f, 0, 0, 0]]), &share);
-        assert!(too_large.next_encoded().await.unwrap_err().text.starts_with(grpc::TOO_LARGE));
+        assert_eq!(too_large.next_encoded().await.unwrap_err().reason, crate::error::Reason::MessageTooLarge);
     }
 
     #[tokio::test]

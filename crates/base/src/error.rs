@@ -1,7 +1,7 @@
 //! The error types, and the texts in them.
 
 pub use setstone_client::error::{Error, ErrorKind};
-pub use setstone_client::internal::{has_private_key, urls_without_passwords, without_passwords};
+pub use setstone_client::internal::{Reason, has_private_key, urls_without_passwords, without_passwords};
 pub use setstone_client::internal::{has_signature, without_quotation};
 
 /// Why a member cannot start, or must end. The variant decides the exit code; the text is only for people.

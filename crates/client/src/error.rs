@@ -2,12 +2,14 @@
 
 mod kind;
 pub(crate) mod passwords;
+pub(crate) mod reason;
 
 pub use kind::ErrorKind;
 
 pub(crate) use passwords::{urls_without_passwords, without_quotation};
+pub(crate) use reason::Reason;
 
-use crate::mvcc::check::{FEWER_OPERATIONS, TOO_MANY_OPERATIONS};
+use crate::mvcc::check::FEWER_OPERATIONS;
 use crate::mvcc::command::Refusal;
 
 /// Error of a node or a client.
@@ -115,14 +117,18 @@ const LIMIT_EXCEEDED: &str = "prefix limit exceeded: ";
 
 /// Returns what to add to a text of etcd that does not name its setting.
 fn next_step(text: &str) -> String {
-    if text.ends_with(TOO_MANY_OPERATIONS) { format!("; {FEWER_OPERATIONS}") } else { String::new() }
+    if Reason::of_text(text) == Reason::TooManyOperations {
+        format!("; {FEWER_OPERATIONS}")
+    } else {
+        String::new()
+    }
 }
 
 impl Error {
     /// Returns whether a remote member refused the request for this reason.
     #[doc(hidden)]
     pub fn is_remote_refusal(&self, refusal: Refusal) -> bool {
-        matches!(self, Self::Remote { text, .. } if text.ends_with(&refusal.to_string()))
+        matches!(self, Self::Remote { .. }) && Reason::of(self) == Reason::Refused(refusal)
     }
 
     /// Returns whether the caller can repeat the request without the risk of executing it twice, and with a

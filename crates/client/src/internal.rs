@@ -22,6 +22,7 @@ use crate::error::Error;
 pub use crate::error::passwords::{
     has_private_key, has_signature, urls_without_passwords, without_passwords, without_quotation,
 };
+pub use crate::error::reason::{INBOUND_BUSY, MESSAGE_TOO_LARGE, REASON_TRAILER, Reason, STARTING};
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
 pub use crate::proto::nested::{Deep, Depth, Nested};
 pub use crate::transport::{Ended, channel, ended, over_socket, over_tls};

@@ -22,7 +22,7 @@ pub(in crate::api) fn is_from_grpc_library<B>(request: &Request<B>) -> bool {
 pub(in crate::api) fn failure_of_older_call(api: &Context, method: Unary, failure: Failure) -> Failure {
     let may_repeat =
         matches!(method.group(), Group::Keys(_)) || matches!(method, Unary::Lock | Unary::Campaign);
-    let is_misleading = !may_repeat && failure.lacks_leader && api.dismissal.is_cut_off();
+    let is_misleading = !may_repeat && failure.lacks_leader() && api.dismissal.is_cut_off();
     if is_misleading { texts::TIMED_OUT.into() } else { failure }
 }
 

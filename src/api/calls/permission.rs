@@ -36,7 +36,7 @@ use super::account::Account;
 pub(in crate::api) use super::permission_rules::{Rule, only_shows, rule, rule_of_stream};
 use crate::api::context::Context;
 use crate::api::wire::texts;
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::limits;
 use crate::mvcc::State;
 use crate::mvcc::auth::{By, Principal};
@@ -279,10 +279,9 @@ pub(in crate::api) async fn check(
     caller.claim(api).await?.accept_if(api, caller, may)
 }
 
-/// Returns whether a call was refused, without any effect, because users changed after its check. The code does not
-/// tell, because locks and elections replace it.
+/// Returns whether a call was refused, without any effect, because users changed after its check.
 fn is_overtaken(failure: &Failure) -> bool {
-    failure.text == texts::AUTH_OLD_REVISION.text
+    failure.reason == Reason::Refused(Refusal::AuthRevisionOld)
 }
 
 /// Runs `attempt`, which checks the caller and proposes a command. Repeats it while changes of users overtake the

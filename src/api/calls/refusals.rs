@@ -3,9 +3,10 @@
 use tonic::Code;
 
 use crate::api::context::Context;
-use crate::api::wire::texts;
+use crate::error::Reason;
 use crate::metrics::RefusedRequest;
-use crate::transport::{Failure, grpc};
+use crate::mvcc::command::Refusal;
+use crate::transport::Failure;
 
 /// Counts a failure if it is a refusal. `is_unread`: the connection has as many unread answers as it may
 /// have.
@@ -15,35 +16,30 @@ pub(in crate::api) fn count(api: &Context, failure: &Failure, is_unread: bool) {
     }
 }
 
-/// Returns whether a call failed for want of a user or a permission. The text decides, because the services of locks and
-/// elections change the code.
+/// Returns whether a call failed for want of a user or a permission.
 pub(super) fn is_denial(failure: &Failure) -> bool {
-    use texts::{
-        AUTH_FAILED, AUTH_OLD_REVISION, INVALID_AUTH_TOKEN, PERMISSION_DENIED, USER_EMPTY, USER_NOT_FOUND,
-    };
-    let denials =
-        [PERMISSION_DENIED, INVALID_AUTH_TOKEN, AUTH_FAILED, USER_EMPTY, USER_NOT_FOUND, AUTH_OLD_REVISION];
-    denials.iter().any(|denial| denial.text == failure.text)
+    use Refusal::{AuthFailed, AuthRevisionOld, PermissionDenied, UserEmpty, UserNotFound};
+    matches!(
+        failure.reason,
+        Reason::InvalidToken
+            | Reason::Refused(PermissionDenied | AuthFailed | UserEmpty | UserNotFound | AuthRevisionOld)
+    )
 }
 
 /// Returns why a call was refused, or `None` if it failed for another reason.
 fn reason(failure: &Failure, is_unread: bool) -> Option<RefusedRequest> {
-    let text = failure.text.as_ref();
-    match failure.code {
-        Code::PermissionDenied => Some(RefusedRequest::Permission),
-        Code::Unauthenticated => Some(RefusedRequest::Unauthenticated),
-        Code::InvalidArgument
-            if [texts::AUTH_FAILED.text, texts::USER_EMPTY.text, texts::AUTH_OLD_REVISION.text]
-                .contains(&text) =>
-        {
+    use Refusal::{AuthFailed, AuthRevisionOld, UserEmpty};
+    match (failure.code, failure.reason) {
+        (Code::PermissionDenied, _) => Some(RefusedRequest::Permission),
+        (Code::Unauthenticated, _)
+        | (Code::InvalidArgument, Reason::Refused(AuthFailed | UserEmpty | AuthRevisionOld)) => {
             Some(RefusedRequest::Unauthenticated)
         }
-        Code::InvalidArgument if text == texts::REQUEST_TOO_LARGE.text => Some(RefusedRequest::TooLarge),
-        Code::ResourceExhausted if text.starts_with(grpc::TOO_LARGE) => Some(RefusedRequest::TooLarge),
-        Code::ResourceExhausted if text == grpc::BUSY => Some(RefusedRequest::Busy),
-        Code::ResourceExhausted if text == texts::TOO_MANY_REQUESTS.text => {
-            Some(if is_unread { RefusedRequest::Unread } else { RefusedRequest::Busy })
+        (Code::InvalidArgument, Reason::RequestTooLarge) | (_, Reason::MessageTooLarge) => {
+            Some(RefusedRequest::TooLarge)
         }
+        (Code::ResourceExhausted, Reason::Busy) if is_unread => Some(RefusedRequest::Unread),
+        (Code::ResourceExhausted, Reason::Busy | Reason::InboundBusy) => Some(RefusedRequest::Busy),
         _ => None,
     }
 }
@@ -51,10 +47,11 @@ fn reason(failure: &Failure, is_unread: bool) -> Option<RefusedRequest> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::wire::texts;
 
     #[test]
     fn refusals_are_told_from_other_failures() {
-        let large = Failure::new(Code::ResourceExhausted, format!("{} (3 vs. 2)", grpc::TOO_LARGE));
+        let large = Failure::new(Code::ResourceExhausted, "3 vs. 2").because(Reason::MessageTooLarge);
         for (failure, expected) in [
             (texts::PERMISSION_DENIED.into(), Some(RefusedRequest::Permission)),
             (texts::INVALID_AUTH_TOKEN.into(), Some(RefusedRequest::Unauthenticated)),

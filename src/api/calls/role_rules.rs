@@ -5,6 +5,7 @@ use super::permission::{self, Caller, Rule};
 use crate::api::context::Context;
 use crate::api::wire::method_list::{Streaming, Unary};
 use crate::api::wire::texts;
+use crate::error::Reason;
 use crate::mvcc::command::Refusal;
 use crate::mvcc::role::{Role, Work, describe};
 use crate::transport::Failure;
@@ -96,11 +97,10 @@ pub(in crate::api) async fn admit(api: &Context, caller: &Caller, work: Work) ->
     .await
 }
 
-/// Makes a client connect anew if the cluster's role has refused its call: its address may lead to the primary by now. The
-/// text decides, because the services of locks and elections change the code.
+/// Makes a client connect anew if the cluster's role has refused its call: its address may lead to the primary by now.
 pub(in crate::api) fn redirect(answers: &Answers, failure: &Failure) {
     if let Some(visitor) = answers.visitor()
-        && failure.text.ends_with(&*texts::refusal(Refusal::Following).text)
+        && failure.reason == Reason::Refused(Refusal::Following)
     {
         visitor.reconnection.request();
     }
@@ -111,10 +111,10 @@ pub(in crate::api) fn demoted(api: &Context) -> Option<Failure> {
     let mut primary = None;
     api.store.look(&mut |state| primary = state.demotion().map(|it| describe(it.primary, &it.address)));
     // Released clients recognize the refusal by the end of its text.
-    let Failure { code, text, .. } = texts::refusal(Refusal::Following);
+    let Failure { code, text, reason } = texts::refusal(Refusal::Following);
     let text = format!(
         "etcdserver: the primary is now {}. This cluster was demoted, and serves no keys until it follows: {text}",
         primary?
     );
-    Some(Failure::new(code, text))
+    Some(Failure::new(code, text).because(reason))
 }

@@ -123,7 +123,7 @@ impl ServerStream {
                 Frame::data(bytes)
             }
             Some(Err(failure)) => {
-                self.lacks_leader = failure.lacks_leader;
+                self.lacks_leader = failure.lacks_leader();
                 refusals::count(&self.api, &failure, false);
                 self.account.log(&self.api, Err(&failure), || None);
                 self.end(failure.code, status::trailers(&failure))

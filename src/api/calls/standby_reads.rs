@@ -19,12 +19,12 @@ pub(in crate::api) async fn admit(api: &Context) -> Result<(), Failure> {
         return Ok(());
     }
     // Clients recognize the refusal by the end of its text, and connect anew.
-    let Failure { code, text, .. } = texts::refusal(Refusal::Following);
+    let Failure { code, text, reason } = texts::refusal(Refusal::Following);
     let text = format!(
         "etcdserver: this cluster is a standby, so its data may be old. Read at the primary, or accept that with \
          --serializable (in etcdctl, --consistency=s): {text}"
     );
-    Err(Failure::new(code, text))
+    Err(Failure::new(code, text).because(reason))
 }
 
 /// Does the same for a range, unless that only checks the cluster.

@@ -43,7 +43,7 @@ pub(in crate::api) async fn snapshot(
 /// Adds the way to a backup of a member that has had no quorum since its start. It does not know the users, and so admits
 /// no caller; but it may hold the last copy.
 pub(in crate::api) fn explained(failure: Failure) -> Failure {
-    if !failure.lacks_leader {
+    if !failure.lacks_leader() {
         return failure;
     }
     let advice =
@@ -78,9 +78,9 @@ impl ServerStreamingService<pb::SnapshotRequest> for Snapshot {
                 accounted.ends_with(size, || backup.as_ref().ok().map(Backup::revision));
                 backup
             };
-            let backup = backup.map_err(|Failure { code, text, .. }| {
-                counted.ends(code as i32);
-                Status::new(code, text)
+            let backup = backup.map_err(|failure| {
+                counted.ends(failure.code as i32);
+                Status::from(failure)
             })?;
             let pieces = futures::stream::unfold(Some(SnapshotStream::new(api, backup, counted)), next);
             Ok(tonic::Response::new(Box::pin(pieces) as Pieces))
@@ -148,8 +148,7 @@ async fn drop_when_late(held: Arc<Mutex<HeldBackup>>) {
 }
 
 fn status(error: &Error) -> Status {
-    let Failure { code, text, .. } = texts::failure(error);
-    Status::new(code, text)
+    texts::failure(error).into()
 }
 
 /// Returns the next piece. Called when the client has room for more.

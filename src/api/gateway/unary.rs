@@ -75,7 +75,7 @@ where
     }
     // A failure from here on breaks the connection off, so that no client takes the text for complete.
     let frames = futures::stream::try_unfold(long, |mut long| async move {
-        let text = long.next().await.map_err(|Failure { code, text, .. }| tonic::Status::new(code, text))?;
+        let text = long.next().await.map_err(tonic::Status::from)?;
         Ok::<_, tonic::Status>(text.map(|text| (Frame::data(text), long)))
     });
     Ok(streamed::body(frames))

@@ -79,7 +79,7 @@ async fn read(api: &Context, caller: &Caller, answers: &Answers, range: &Range) 
 
 /// Returns whether a local read has failed as it does when a snapshot or a restore replaces the content.
 fn is_replaced(failure: &Failure) -> bool {
-    failure.lacks_leader
+    failure.lacks_leader()
 }
 
 /// Writes one key.

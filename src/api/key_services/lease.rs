@@ -195,7 +195,7 @@ impl StreamingService<pb::LeaseKeepAliveRequest> for KeepAlive {
                     let renewed = renew(&api, &caller, request.id).await;
                     *last.lock() = renewed.as_ref().ok().map(|it| Renewed { id: it.id, asked, ttl: it.ttl });
                     caller.account.settle(&api, renewed.as_ref().map(drop), Some(asked));
-                    renewed.map_err(|Failure { code, text, .. }| Status::new(code, text))
+                    renewed.map_err(Status::from)
                 }
             })
             .buffered(limits::KEEP_ALIVES_IN_FLIGHT);

@@ -6,9 +6,10 @@
 //! A write with an unknown outcome gets "request timed out". etcd uses this text in the same case, clients do
 //! not retry after it by themselves, and it does not claim whether the write happened.
 
+use setstone_client::internal::STARTING;
 use tonic::Code;
 
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::mvcc::check::Invalid;
 use crate::mvcc::command::Refusal;
 use crate::transport::Failure;
@@ -21,27 +22,26 @@ pub struct Text {
     pub code: Code,
     /// The status message.
     pub text: &'static str,
-    /// See [`Failure::lacks_leader`].
-    lacks_leader: bool,
+    reason: Reason,
 }
 
 impl Text {
     /// Creates a status.
     pub const fn new(code: Code, text: &'static str) -> Self {
-        Self { code, text, lacks_leader: false }
+        Self { code, text, reason: Reason::Other }
     }
 }
 
 impl From<Text> for Failure {
     fn from(text: Text) -> Self {
-        Self { lacks_leader: text.lacks_leader, ..Self::new(text.code, text.text) }
+        Self::new(text.code, text.text).because(text.reason)
     }
 }
 
 macro_rules! texts {
-    ($($(#[$doc:meta])* $name:ident = $code:ident $text:literal $(, $flag:ident)?;)*) => {
+    ($($(#[$doc:meta])* $name:ident = $code:ident $text:literal $(, $reason:ident $(($refusal:ident))?)?;)*) => {
         $($(#[$doc])* pub const $name: Text =
-            Text { $($flag: true,)? ..Text::new(Code::$code, concat!("etcdserver: ", $text)) };)*
+            Text { $(reason: Reason::$reason $((Refusal::$refusal))?,)? ..Text::new(Code::$code, concat!("etcdserver: ", $text)) };)*
         /// All texts of etcd's table.
         #[cfg(test)]
         pub const ALL: &[Text] = &[$($name),*];
@@ -52,35 +52,35 @@ texts! {
     /// No key in a request, an operation or a compare.
     EMPTY_KEY = InvalidArgument "key is not provided";
     /// `ignore_value` or `ignore_lease` for a key that does not exist; also an operation without content.
-    KEY_NOT_FOUND = InvalidArgument "key not found";
+    KEY_NOT_FOUND = InvalidArgument "key not found", Refused(KeyNotFound);
     /// `ignore_value` together with a value.
     VALUE_PROVIDED = InvalidArgument "value is provided";
     /// `ignore_lease` together with a lease.
     LEASE_PROVIDED = InvalidArgument "lease is provided";
     /// More than [`crate::limits::TXN_OPERATIONS`].
-    TOO_MANY_OPERATIONS = InvalidArgument "too many operations in txn request";
+    TOO_MANY_OPERATIONS = InvalidArgument "too many operations in txn request", TooManyOperations;
     /// A key is put twice, or put and deleted.
     DUPLICATE_KEY = InvalidArgument "duplicate key given in txn request";
     /// Unknown sort order or target.
     INVALID_SORT_OPTION = InvalidArgument "invalid sort option";
     /// More than [`crate::limits::REQUEST_BYTES`].
-    REQUEST_TOO_LARGE = InvalidArgument "request is too large";
+    REQUEST_TOO_LARGE = InvalidArgument "request is too large", RequestTooLarge;
     /// A compare with an unknown target or result. etcd executes it as another compare; Setstone refuses it.
     INVALID_COMPARE = InvalidArgument "invalid compare in txn request";
     /// The revision was compacted.
-    COMPACTED = OutOfRange "mvcc: required revision has been compacted";
+    COMPACTED = OutOfRange "mvcc: required revision has been compacted", Refused(Compacted);
     /// The revision does not exist yet.
-    FUTURE_REVISION = OutOfRange "mvcc: required revision is a future revision";
+    FUTURE_REVISION = OutOfRange "mvcc: required revision is a future revision", Refused(FutureRevision);
     /// The disk is full, or the quota is reached.
-    NO_SPACE = ResourceExhausted "mvcc: database space exceeded";
+    NO_SPACE = ResourceExhausted "mvcc: database space exceeded", Refused(NoSpace);
     /// A limit on waiting or unread work is reached.
-    TOO_MANY_REQUESTS = ResourceExhausted "too many requests";
+    TOO_MANY_REQUESTS = ResourceExhausted "too many requests", Busy;
     /// The lease does not exist.
-    LEASE_NOT_FOUND = NotFound "requested lease not found";
+    LEASE_NOT_FOUND = NotFound "requested lease not found", Refused(LeaseNotFound);
     /// The lease exists already.
-    LEASE_EXISTS = FailedPrecondition "lease already exists";
+    LEASE_EXISTS = FailedPrecondition "lease already exists", Refused(LeaseExists);
     /// More than [`crate::mvcc::lease::MAX_TTL`].
-    LEASE_TTL_TOO_LARGE = OutOfRange "too large lease TTL";
+    LEASE_TTL_TOO_LARGE = OutOfRange "too large lease TTL", Refused(LeaseTtlTooLarge);
     /// The member does not exist.
     MEMBER_NOT_FOUND = NotFound "member not found";
     /// The member is a voter already.
@@ -100,18 +100,17 @@ texts! {
     /// Learners serve only a few methods.
     LEARNER_NOT_SUPPORTED = FailedPrecondition "rpc not supported for learner";
     /// Only the leader serves this method.
-    NOT_LEADER = FailedPrecondition "not leader";
+    NOT_LEADER = FailedPrecondition "not leader", NotLeader;
     /// The target of a leadership transfer is not a voter.
     BAD_TRANSFEREE = FailedPrecondition "bad leader transferee";
     /// The target of a leadership transfer did not take over in time.
     TRANSFER_TIMED_OUT = Unavailable "request timed out, leader transfer took too long";
     /// No leader is known.
-    NO_LEADER = Unavailable "no leader", lacks_leader;
-    /// The leader changed during the call.
+    NO_LEADER = Unavailable "no leader", NoLeader;
     /// This member is stopping, or cannot serve any more.
-    STOPPED = Unavailable "server stopped";
+    STOPPED = Unavailable "server stopped", Stopped;
     /// The deadline passed. A write may have happened.
-    TIMED_OUT = Unavailable "request timed out";
+    TIMED_OUT = Unavailable "request timed out", TimedOut;
     /// The target of a downgrade is not a version.
     WRONG_DOWNGRADE_FORMAT = InvalidArgument "wrong downgrade target version format";
     /// No downgrade to this version is possible.
@@ -119,41 +118,41 @@ texts! {
     /// Unknown action of a downgrade.
     UNKNOWN_METHOD = Unknown "unknown method";
     /// The user `root` does not exist.
-    ROOT_USER_MISSING = FailedPrecondition "root user does not exist";
+    ROOT_USER_MISSING = FailedPrecondition "root user does not exist", Refused(RootUserMissing);
     /// The user `root` does not have the role `root`.
-    ROOT_ROLE_MISSING = FailedPrecondition "root user does not have root role";
+    ROOT_ROLE_MISSING = FailedPrecondition "root user does not have root role", Refused(RootRoleMissing);
     /// The user exists already.
-    USER_EXISTS = FailedPrecondition "user name already exists";
+    USER_EXISTS = FailedPrecondition "user name already exists", Refused(UserExists);
     /// The call names no user, or needs one and is not authenticated.
-    USER_EMPTY = InvalidArgument "user name is empty";
+    USER_EMPTY = InvalidArgument "user name is empty", Refused(UserEmpty);
     /// The user does not exist.
-    USER_NOT_FOUND = FailedPrecondition "user name not found";
+    USER_NOT_FOUND = FailedPrecondition "user name not found", Refused(UserNotFound);
     /// The role exists already.
-    ROLE_EXISTS = FailedPrecondition "role name already exists";
+    ROLE_EXISTS = FailedPrecondition "role name already exists", Refused(RoleExists);
     /// The role does not exist.
-    ROLE_NOT_FOUND = FailedPrecondition "role name not found";
+    ROLE_NOT_FOUND = FailedPrecondition "role name not found", Refused(RoleNotFound);
     /// The call names no role.
-    ROLE_EMPTY = InvalidArgument "role name is empty";
+    ROLE_EMPTY = InvalidArgument "role name is empty", Refused(RoleEmpty);
     /// User or password is wrong.
-    AUTH_FAILED = InvalidArgument "authentication failed, invalid user ID or password";
+    AUTH_FAILED = InvalidArgument "authentication failed, invalid user ID or password", Refused(AuthFailed);
     /// The request to grant a permission has none.
     PERMISSION_NOT_GIVEN = InvalidArgument "permission not given";
     /// The user lacks the permission.
-    PERMISSION_DENIED = PermissionDenied "permission denied";
+    PERMISSION_DENIED = PermissionDenied "permission denied", Refused(PermissionDenied);
     /// The user does not have the role.
-    ROLE_NOT_GRANTED = FailedPrecondition "role is not granted to the user";
+    ROLE_NOT_GRANTED = FailedPrecondition "role is not granted to the user", Refused(RoleNotGranted);
     /// The role does not have exactly this permission.
-    PERMISSION_NOT_GRANTED = FailedPrecondition "permission is not granted to the role";
+    PERMISSION_NOT_GRANTED = FailedPrecondition "permission is not granted to the role", Refused(PermissionNotGranted);
     /// Authentication is not enabled.
-    AUTH_NOT_ENABLED = FailedPrecondition "authentication is not enabled";
+    AUTH_NOT_ENABLED = FailedPrecondition "authentication is not enabled", Refused(AuthDisabled);
     /// The token is invalid or has expired.
-    INVALID_AUTH_TOKEN = Unauthenticated "invalid auth token";
+    INVALID_AUTH_TOKEN = Unauthenticated "invalid auth token", InvalidToken;
     /// The change would remove what authentication needs.
-    INVALID_AUTH_MANAGEMENT = InvalidArgument "invalid auth management";
+    INVALID_AUTH_MANAGEMENT = InvalidArgument "invalid auth management", Refused(InvalidAuthManagement);
     /// Users or roles have changed since the token was made.
-    AUTH_OLD_REVISION = InvalidArgument "revision of auth store is old";
+    AUTH_OLD_REVISION = InvalidArgument "revision of auth store is old", Refused(AuthRevisionOld);
     /// The members' states differ.
-    CORRUPT = DataLoss "corrupt cluster";
+    CORRUPT = DataLoss "corrupt cluster", Refused(Corrupt);
 }
 
 /// The watcher was refused: its range contains no key. This is a reason in a response, not a status, so it
@@ -189,10 +188,10 @@ pub const WATCH_USER_EMPTY: &str = "rpc error: code = InvalidArgument desc = etc
 
 /// Returns the reason for refusing a watcher, from the failure that a unary call would get.
 pub fn watch_denied(failure: &Failure) -> &'static str {
-    match failure.text.as_ref() {
-        text if text == INVALID_AUTH_TOKEN.text => WATCH_INVALID_AUTH_TOKEN,
-        text if text == AUTH_OLD_REVISION.text => WATCH_AUTH_OLD_REVISION,
-        text if text == USER_EMPTY.text => WATCH_USER_EMPTY,
+    match failure.reason {
+        Reason::InvalidToken => WATCH_INVALID_AUTH_TOKEN,
+        Reason::Refused(Refusal::AuthRevisionOld) => WATCH_AUTH_OLD_REVISION,
+        Reason::Refused(Refusal::UserEmpty) => WATCH_USER_EMPTY,
         _ => WATCH_PERMISSION_DENIED,
     }
 }
@@ -200,7 +199,7 @@ pub fn watch_denied(failure: &Failure) -> &'static str {
 /// Returns the failure of a member that has not caught up since its start. etcd has no text for it, because it
 /// accepts no connection in that time.
 pub(in crate::api) fn starting(reason: &str) -> Failure {
-    Failure::new(Code::Unavailable, format!("etcdserver: the member is starting: {reason}"))
+    Failure::new(Code::Unavailable, format!("{STARTING}{reason}")).because(Reason::Starting)
 }
 
 /// Returns the failure for a malformed request.
@@ -229,7 +228,8 @@ pub fn refusal(refusal: Refusal) -> Failure {
         Refusal::NoSpace => NO_SPACE,
         // etcd has neither limit.
         Refusal::TooManyLeases | Refusal::TooManyUsers => {
-            return Failure::new(Code::ResourceExhausted, format!("etcdserver: {refusal}"));
+            return Failure::new(Code::ResourceExhausted, format!("etcdserver: {refusal}"))
+                .because(Reason::Refused(refusal));
         }
         Refusal::Corrupt => CORRUPT,
         Refusal::TooManyAlarms => TOO_MANY_REQUESTS,
@@ -240,7 +240,8 @@ pub fn refusal(refusal: Refusal) -> Failure {
         | Refusal::Following
         | Refusal::NotFollowing
         | Refusal::NotContinued => {
-            return Failure::new(Code::FailedPrecondition, format!("etcdserver: {refusal}"));
+            return Failure::new(Code::FailedPrecondition, format!("etcdserver: {refusal}"))
+                .because(Reason::Refused(refusal));
         }
         Refusal::UserEmpty => USER_EMPTY,
         Refusal::AuthRevisionOld => AUTH_OLD_REVISION,
@@ -268,14 +269,17 @@ pub fn failure(error: &Error) -> Failure {
     match error {
         Error::Refused(refused) => refusal(*refused),
         Error::Invalid(what) => Failure::new(Code::InvalidArgument, format!("etcdserver: {what}")),
-        Error::LimitExceeded(_) => Failure::new(Code::ResourceExhausted, format!("etcdserver: {error}")),
+        Error::LimitExceeded(_) => Failure::new(Code::ResourceExhausted, format!("etcdserver: {error}"))
+            .because(Reason::LimitExceeded),
         Error::NoLeader | Error::NotServing(_) => NO_LEADER.into(),
         Error::TooManyRequests => TOO_MANY_REQUESTS.into(),
         Error::TimedOut | Error::OutcomeUnknown(_) => TIMED_OUT.into(),
         Error::Stopped | Error::Storage(_) | Error::Start(_) | Error::Disk(_) | Error::Locked(_) => {
             STOPPED.into()
         }
-        Error::Remote { code, text, .. } => Failure::new(Code::from(*code), text.clone()),
+        Error::Remote { code, text, .. } => {
+            Failure::new(Code::from(*code), text.clone()).because(Reason::of(error))
+        }
         // `Error` is a type of the client's package, and not exhaustive. Clients do not repeat a write after this code.
         other => Failure::new(Code::Unknown, format!("etcdserver: {other}")),
     }
@@ -292,6 +296,20 @@ mod tests {
 
     use super::*;
 
+    /// Returns a failure with the reason that a client finds without the trailer.
+    fn as_read(code: Code, text: &'static str) -> Failure {
+        Failure::new(code, text).because(Reason::of_text(text))
+    }
+
+    #[test]
+    fn a_client_finds_the_same_reason_in_the_text_and_in_the_trailer() {
+        let refusals = (0..256).filter_map(Refusal::from_number).map(refusal);
+        let others = [starting("etcdserver: no leader"), failure(&Error::LimitExceeded("a/".into()))];
+        for failure in ALL.iter().copied().map(Failure::from).chain(refusals).chain(others) {
+            assert_eq!(Reason::of_text(&failure.text), failure.reason, "{failure}");
+        }
+    }
+
     #[test]
     fn every_text_is_there_once() {
         let mut texts: Vec<_> = ALL.iter().map(|text| text.text).collect();
@@ -304,7 +322,7 @@ mod tests {
     #[test]
     fn a_write_that_may_have_happened_is_never_called_undone() {
         let unknown = failure(&Error::OutcomeUnknown("the leader changed".into()));
-        assert_eq!(unknown, Failure::new(Code::Unavailable, "etcdserver: request timed out"));
+        assert_eq!(unknown, TIMED_OUT.into());
         // These say that nothing was proposed; an unknown outcome must share no text with them.
         for error in
             [Error::NoLeader, Error::NotServing("joining".into()), Error::TooManyRequests, Error::Stopped]
@@ -322,8 +340,7 @@ mod tests {
             (Error::TooManyRequests, Code::ResourceExhausted, "etcdserver: too many requests"),
             (Error::Stopped, Code::Unavailable, "etcdserver: server stopped"),
         ] {
-            let lacks_leader = matches!(error, Error::NoLeader | Error::NotServing(_));
-            assert_eq!(failure(&error), Failure { lacks_leader, ..Failure::new(code, text) });
+            assert_eq!(failure(&error), as_read(code, text));
         }
     }
 
@@ -344,19 +361,19 @@ mod tests {
         let text = |r: Refusal| failure(&Error::Refused(r));
         assert_eq!(
             text(Refusal::Compacted),
-            Failure::new(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
+            as_read(Code::OutOfRange, "etcdserver: mvcc: required revision has been compacted")
         );
         assert_eq!(
             text(Refusal::TooManyLeases),
-            Failure::new(Code::ResourceExhausted, "etcdserver: too many leases")
+            as_read(Code::ResourceExhausted, "etcdserver: too many leases")
         );
         assert_eq!(text(Refusal::KeyNotFound).code, Code::InvalidArgument);
         assert_eq!(text(Refusal::LeaseNotFound).code, Code::NotFound);
         assert_eq!(
             failure(&Error::TooManyRequests),
-            Failure::new(Code::ResourceExhausted, "etcdserver: too many requests")
+            as_read(Code::ResourceExhausted, "etcdserver: too many requests")
         );
         let remote = Error::Remote { code: 9, text: "etcdserver: not leader".into(), outcome_unknown: false };
-        assert_eq!(failure(&remote), Failure::new(Code::FailedPrecondition, "etcdserver: not leader"));
+        assert_eq!(failure(&remote), as_read(Code::FailedPrecondition, "etcdserver: not leader"));
     }
 }

@@ -7,7 +7,7 @@ use tonic::Code;
 
 use super::progress::Progress;
 use crate::client::Refusal;
-use crate::error::{Error, ErrorKind, shortened, without_passwords};
+use crate::error::{Error, ErrorKind, Reason, shortened, without_passwords};
 
 /// Pause after an error that may pass, and between two looks at what another process does.
 pub const PAUSE: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ pub(crate) fn is_unimplemented(error: &Error) -> bool {
 
 /// Returns whether the cluster has refused changes that only a snapshot can bring.
 pub(crate) fn needs_snapshot(error: &Error) -> bool {
-    error.is_remote_refusal(Refusal::NotContinued) || error.to_string().contains("message larger than max")
+    error.is_remote_refusal(Refusal::NotContinued) || Reason::of(error) == Reason::MessageTooLarge
 }
 
 /// Returns whether the same call may succeed later. A move goes on for days, and outlives restarts on both sides.
@@ -80,7 +80,7 @@ pub(crate) fn needs_snapshot(error: &Error) -> bool {
 /// narrow: a connection that breaks has no single code, and etcd without a leader answers `Unknown` ("raft proposal
 /// dropped"), `Canceled` and `DeadlineExceeded`, too.
 pub(crate) fn may_pass(error: &Error) -> bool {
-    let Error::Remote { code, text, .. } = error else {
+    let Error::Remote { code, .. } = error else {
         return error.is_retryable() || error.is_outcome_unknown();
     };
     match Code::from_i32(*code) {
@@ -92,8 +92,8 @@ pub(crate) fn may_pass(error: &Error) -> bool {
         | Code::Aborted => true,
         Code::ResourceExhausted => error.kind() != ErrorKind::Refused(Refusal::NoSpace),
         // The client gets a new token once for each call. A member that has just restarted may reject that one too.
-        Code::Unauthenticated => text.ends_with("invalid auth token"),
-        Code::InvalidArgument => text.ends_with("revision of auth store is old"),
+        Code::Unauthenticated => Reason::of(error) == Reason::InvalidToken,
+        Code::InvalidArgument => error.is_remote_refusal(Refusal::AuthRevisionOld),
         Code::DataLoss => error.is_outcome_unknown(),
         Code::Ok
         | Code::NotFound
@@ -107,10 +107,11 @@ pub(crate) fn may_pass(error: &Error) -> bool {
 
 /// Returns whether an error leaves open that the cluster is lost. A server that disagrees about TLS has answered.
 pub(crate) fn may_be_lost(error: &Error) -> bool {
-    // The client has these only as texts: those of rustls, and its own about the wrong scheme.
-    const DISAGREEMENTS: [&str; 4] = ["invalid peer certificate", "fatal alert", "uses TLS", "not use TLS"];
-    let text = error.to_string();
-    may_pass(error) && !DISAGREEMENTS.iter().any(|words| text.contains(words))
+    let disagrees = matches!(
+        Reason::of(error),
+        Reason::CertificateRefused | Reason::CertificateInvalid | Reason::TlsMismatch
+    );
+    may_pass(error) && !disagrees
 }
 
 #[cfg(test)]

@@ -199,8 +199,7 @@ impl Old {
 
 /// Returns whether the etcd has refused a revision because it is compacted.
 pub(crate) fn is_compacted(error: &Error) -> bool {
-    matches!(error, Error::Refused(Refusal::Compacted))
-        || matches!(error, Error::Remote { text, .. } if text.ends_with("has been compacted"))
+    error.kind() == crate::ErrorKind::Refused(Refusal::Compacted)
 }
 
 /// Returns the first revision from `low` to `high` that is not compacted; 0 if that is the first one of all.

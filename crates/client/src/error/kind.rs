@@ -2,7 +2,7 @@
 
 use tonic::Code;
 
-use super::{Error, LIMIT_EXCEEDED};
+use super::{Error, Reason};
 use crate::mvcc::command::Refusal;
 
 /// What an error means for the caller. [`Error::kind`] returns it.
@@ -47,27 +47,22 @@ impl Error {
             Self::Fenced => ErrorKind::Fenced,
             Self::LimitExceeded(_) => ErrorKind::LimitExceeded,
             Self::Start(_) | Self::Disk(_) | Self::Locked(_) => ErrorKind::Other,
-            Self::Remote { code, text, .. } => of_status(Code::from_i32(*code), text),
+            Self::Remote { code, .. } => of_status(Code::from_i32(*code), Reason::of(self)),
         }
     }
 }
 
-fn of_status(code: Code, text: &str) -> ErrorKind {
-    // First, because the text quotes a prefix.
-    if text.strip_prefix("etcdserver: ").is_some_and(|reason| reason.starts_with(LIMIT_EXCEEDED)) {
-        return ErrorKind::LimitExceeded;
-    }
-    // The reason of a cancelled watch has more words before etcd's text.
-    let reason = text.rsplit_once("etcdserver: ").map_or(text, |(_, reason)| reason);
-    let reason = reason.strip_prefix("mvcc: ").unwrap_or(reason);
-    if let Some(refusal) = Refusal::ALL.into_iter().find(|refusal| refusal.to_string() == reason) {
-        return Error::Refused(refusal).kind();
+fn of_status(code: Code, reason: Reason) -> ErrorKind {
+    match reason {
+        Reason::LimitExceeded => return ErrorKind::LimitExceeded,
+        Reason::Refused(refusal) => return Error::Refused(refusal).kind(),
+        Reason::Busy | Reason::InboundBusy => return ErrorKind::Unavailable,
+        _ => {}
     }
     match code {
-        Code::ResourceExhausted if reason.contains("too many requests") => ErrorKind::Unavailable,
         // gRPC has the last two for a message that is too large.
         Code::InvalidArgument | Code::OutOfRange | Code::ResourceExhausted => ErrorKind::Invalid,
-        // The last three are those of a connection that broke during a read.
+        // etcd has the last three for a read that a lost leader has ended.
         Code::Unavailable | Code::DeadlineExceeded | Code::Unknown | Code::Cancelled | Code::Internal => {
             ErrorKind::Unavailable
         }

@@ -7,19 +7,25 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use http::Request;
+use http::{Request, Response};
 use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::transport::Channel;
-use tower::util::MapRequest;
+use tower::util::{MapRequest, MapResponse};
 
-/// A channel whose requests end with their last data frame.
-pub type Ended = MapRequest<Channel, fn(Request<Body>) -> Request<Body>>;
+use super::broken_off::{Checked, checked};
 
-/// Wraps `channel` so that its requests end with their last data frame.
+/// A channel whose requests end with their last data frame, and whose answers end with a status.
+pub type Ended = MapResponse<
+    MapRequest<Channel, fn(Request<Body>) -> Request<Body>>,
+    fn(Response<Body>) -> Response<Checked>,
+>;
+
+/// Wraps `channel` as an [`Ended`].
 pub fn ended(channel: Channel) -> Ended {
-    MapRequest::new(channel, |request| request.map(|body| Body::new(Ahead { body, next: None })))
+    let ahead = |request: Request<Body>| request.map(|body| Body::new(Ahead { body, next: None }));
+    MapResponse::new(MapRequest::new(channel, ahead), checked)
 }
 
 type Part = Option<Result<Frame<Bytes>, Status>>;

@@ -2,8 +2,10 @@
 //!
 //! * `tls`: certificates and handshakes
 //! * `channel`: gRPC channels
+//! * `broken_off`: answers that end within a message
 //! * `ended`: requests that end with their last data frame
 
+mod broken_off;
 mod channel;
 mod ended;
 pub(crate) mod tls;

@@ -20,6 +20,7 @@ use setstone_base::env::clock::SystemClock;
 use setstone_base::env::files::Open;
 use setstone_base::env::{Clock as _, Files as _};
 use setstone_base::error::Error;
+use setstone_base::error::Reason;
 use setstone_base::limits;
 
 use self::doubt::Doubt;
@@ -285,8 +286,9 @@ async fn save(
 /// Returns the failure of a member that sends no snapshot. Without a leader it may refuse the login already, which does not
 /// know what the user wants.
 fn refused(error: Error) -> Failure {
+    let lacks_leader = matches!(Reason::of(&error), Reason::NoLeader | Reason::Starting);
     let mut failure = Failure::from(error);
-    if failure.text.contains("no leader") && !failure.text.contains("--data-dir") {
+    if lacks_leader {
         failure.text.push_str(
             ". If no majority comes back, stop this member and run `setstone snapshot save --data-dir`",
         );

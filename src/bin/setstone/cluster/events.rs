@@ -8,14 +8,12 @@ use clap::Args;
 use serde_json::{Value, json};
 use setstone::client::{Answer, Client, EventInfo, Header};
 use setstone_base::error::Error;
+use setstone_base::error::Reason;
 
 use super::{admin, status};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::printing::output::{self, header_json};
-
-/// Part of the error of a member that has not caught up since its start.
-const STARTING: &str = "the member is starting";
 
 /// List recent decisions of the members: starts, joins, membership changes, stops
 #[derive(Args, Clone, Debug)]
@@ -53,7 +51,7 @@ async fn fetch(
     limit: Duration,
 ) -> Result<Answer<Vec<EventInfo>>, Error> {
     match (client.events().await, admin) {
-        (Err(error), Some(admin)) if error.to_string().contains(STARTING) => {
+        (Err(error), Some(admin)) if Reason::of(&error) == Reason::Starting => {
             from_admin_port(admin, limit).await.ok_or(error)
         }
         (answer, _) => answer,
@@ -141,7 +139,7 @@ mod tests {
         let client = Remote::new(&addresses.client.to_string(), &Options::default()).unwrap();
         let admin = addresses.admin.unwrap().to_string();
         let (refused, shown) = tokio::join!(fetch(&client, None, limit), fetch(&client, Some(&admin), limit));
-        assert!(refused.unwrap_err().to_string().contains(STARTING));
+        assert_eq!(Reason::of(&refused.unwrap_err()), Reason::Starting);
         shown.unwrap();
         node.shutdown().await;
     }

@@ -12,6 +12,7 @@ use setstone::internal::metrics::certificates::Validity;
 use setstone::internal::problems::{self, Code};
 use setstone::internal::settings::ADMIN_PORT;
 use setstone_base::error::Error;
+use setstone_base::error::Reason;
 use setstone_base::identity::{ClusterId, Level};
 use setstone_base::proto::status::{MemberRequest, MemberResponse};
 use setstone_base::status::{Certificate, Lag, MemberStatus, Problem, Severity};
@@ -105,7 +106,7 @@ impl Row {
 
 /// Returns the problem of a member whose status could not be read.
 fn problem_of_failure(name: &str, error: &Error) -> Problem {
-    if advice::describe(error) != "etcdserver: no leader" {
+    if Reason::of(error) != Reason::NoLeader {
         return Code::NoAnswer.at(name, advice::explain(error));
     }
     // The member runs, and the usual advice would name this command.

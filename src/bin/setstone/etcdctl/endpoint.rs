@@ -187,7 +187,7 @@ fn health_row(place: String, took: Duration, problem: Option<String>) -> Row {
 
 /// Whether the member served the request, but the user may not see the answer.
 fn is_denied(error: &Error) -> bool {
-    matches!(error, Error::Remote { text, .. } if text.ends_with("permission denied"))
+    error.is_remote_refusal(setstone::client::Refusal::PermissionDenied)
 }
 
 /// Returns the alarms of the cluster as a text.

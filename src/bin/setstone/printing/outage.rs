@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use setstone::client::Refusal;
-use setstone::internal::transport::tls::says_certificate_is_refused;
+use setstone_base::error::Reason;
 use setstone_base::error::{Error, shortened};
 
 use super::text;
@@ -32,7 +32,7 @@ impl Contact {
     /// `error`, if it is a lasting refusal or a write with an unknown outcome, or if the cluster has never answered.
     pub(crate) async fn pause(&mut self, error: Error) -> Result<(), Failure> {
         let reason = advice::describe(&error);
-        if *self == Self::Never || !error.is_retryable() || is_certificate_error(&reason) {
+        if *self == Self::Never || !error.is_retryable() || is_certificate_error(&error) {
             return Err(error.into());
         }
         self.wait(&format!("{}; retrying until the cluster answers", text::name(&shortened(&reason)))).await;
@@ -60,10 +60,9 @@ impl Contact {
     }
 }
 
-/// Returns whether either side has refused the other's certificate. The client reports that as an unavailable member,
-/// with the text of rustls.
-fn is_certificate_error(reason: &str) -> bool {
-    says_certificate_is_refused(reason) || reason.contains("invalid peer certificate")
+/// Returns whether either side has refused the other's certificate. The client reports that as an unavailable member.
+fn is_certificate_error(error: &Error) -> bool {
+    matches!(Reason::of(error), Reason::CertificateRefused | Reason::CertificateInvalid)
 }
 
 #[cfg(test)]

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::service::Interceptor;
-use tonic::{Code, Request, Status};
+use tonic::{Request, Status};
 
-use crate::error::Error;
+use crate::error::{Error, Reason};
 
 /// Metadata key in which etcd's clients send tokens.
 const TOKEN: &str = "token";
@@ -97,27 +97,7 @@ impl Credentials {
 /// Returns whether the cluster rejected the token. The call was not executed, and may succeed with a new
 /// token.
 pub(crate) fn rejects_token(error: &Error) -> bool {
-    matches!(error, Error::Remote { code, text, .. } if is_token_rejection(Code::from_i32(*code), text))
-}
-
-/// Returns whether a status means that the token was rejected.
-fn is_token_rejection(code: Code, text: &str) -> bool {
-    match code {
-        Code::Unauthenticated => text == "etcdserver: invalid auth token",
-        Code::InvalidArgument => {
-            // etcd returns the second text to a client without a token, if authentication was disabled when
-            // the client requested one.
-            text == "etcdserver: revision of auth store is old" || text == "etcdserver: user name is empty"
-        }
-        _ => false,
-    }
-}
-
-/// Returns whether a watcher was rejected because of its token.
-pub(crate) fn is_token_rejection_reason(reason: &str) -> bool {
-    ["invalid auth token", "revision of auth store is old", "user name is empty"]
-        .iter()
-        .any(|text| reason.ends_with(text))
+    matches!(error, Error::Remote { .. }) && Reason::of(error).rejects_token()
 }
 
 /// Adds the token to every call.
@@ -135,6 +115,8 @@ impl Interceptor for Bearer {
 
 #[cfg(test)]
 mod tests {
+    use tonic::Code;
+
     use super::*;
 
     #[test]
@@ -184,11 +166,13 @@ mod tests {
         ] {
             assert_eq!(rejects_token(&error), void, "{error}");
         }
-        assert!(is_token_rejection_reason(
-            "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
-        ));
-        assert!(!is_token_rejection_reason(
-            "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
-        ));
+        assert!(
+            Reason::of_text("rpc error: code = Unauthenticated desc = etcdserver: invalid auth token")
+                .rejects_token()
+        );
+        assert!(
+            !Reason::of_text("rpc error: code = PermissionDenied desc = etcdserver: permission denied")
+                .rejects_token()
+        );
     }
 }

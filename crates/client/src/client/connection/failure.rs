@@ -1,14 +1,15 @@
 //! Converts a gRPC status to an [`Error`], and decides whether a failed write may have taken effect.
 //!
 //! The rule for writes is that of etcd's own client, seen from the side of safety. A write counts as not
-//! executed only if it never left this process, or if the server refused it with a code or text that says so.
+//! executed only if it never left this process, or if the server refused it with a code or reason that says so.
 //! The outcome of any other failed write is unknown.
 
 use std::error::Error as _;
 
 use tonic::{Code, ConnectError, Status, TimeoutExpired};
 
-use crate::error::Error;
+use crate::error::reason::REASON_TRAILER;
+use crate::error::{Error, Reason};
 use crate::transport::tls;
 
 /// Effect of a request on the store.
@@ -20,24 +21,9 @@ pub(crate) enum Kind {
     Write,
 }
 
-/// Texts of etcd that mean "not proposed", although their codes leave the outcome open. "server stopped" is
-/// not one of them: etcd also returns it for requests that it has already proposed.
-const NOTHING_PROPOSED: [&str; 4] = [
-    "etcdserver: no leader",
-    "etcdserver: too many requests",
-    "there is no address available",
-    "there is no connection available",
-];
-
-/// Phrase at the end of our own texts for requests that were not proposed.
-const NOTHING_PROPOSED_PHRASE: &str = "nothing was proposed";
-
-/// etcd's text for a request that an alarm refuses when it is applied. Its code is `DataLoss`.
-const CORRUPT: &str = "etcdserver: corrupt cluster";
-
 /// Converts the status of a failed call.
 pub(crate) fn from_status(status: &Status, kind: Kind, endpoint: &str) -> Error {
-    if has_cause::<TimeoutExpired>(status) {
+    if has_cause::<TimeoutExpired>(status) || kind == Kind::Read && is_silent(status) {
         return timed_out(kind);
     }
     // tonic's text for a body that is no gRPC. A member's admin port answers so.
@@ -47,7 +33,9 @@ pub(crate) fn from_status(status: &Status, kind: Kind, endpoint: &str) -> Error 
     }
     let sent =
         !has_cause::<ConnectError>(status) && !was_unprocessed(status) && !was_certificate_refused(status);
-    let code = if sent { status.code() } else { Code::Unavailable };
+    // A status that a server has sent has no cause. The code of a broken connection depends on the layer that noticed it.
+    let is_broken = kind == Kind::Read && status.source().is_some() && !has_foreign_answer(status);
+    let code = if sent && !is_broken { status.code() } else { Code::Unavailable };
     let text = match status.message() {
         _ if has_foreign_answer(status) => format!(
             "{endpoint}: the server does not answer in HTTP/2; if its port uses TLS, use https://{endpoint}"
@@ -56,9 +44,21 @@ pub(crate) fn from_status(status: &Status, kind: Kind, endpoint: &str) -> Error 
         message if sent => message.to_owned(),
         _ => format!("{endpoint}: {}", root_cause(status)),
     };
-    let refused = is_refusal(code) || text == CORRUPT;
-    let outcome_unknown = kind == Kind::Write && sent && !refused && !says_not_proposed(&text);
+    let outcome_unknown = kind == Kind::Write && sent && !reason(status).is_without_effect(code);
     Error::Remote { code: code as i32, text, outcome_unknown }
+}
+
+/// Returns the reason that a member has sent. etcd and 0.8.0 send only a text.
+fn reason(status: &Status) -> Reason {
+    match status.metadata().get(REASON_TRAILER) {
+        Some(name) => Reason::from_name(name.to_str().unwrap_or_default()),
+        None => Reason::of_text(status.message()),
+    }
+}
+
+/// Returns whether the server has answered no ping. An etcd that has never had a quorum does not.
+fn is_silent(status: &Status) -> bool {
+    causes(status).any(|error| error.downcast_ref().is_some_and(hyper::Error::is_timeout))
 }
 
 /// Returns the error of a call whose deadline passed in this process.
@@ -122,27 +122,6 @@ fn root_cause(status: &Status) -> String {
     causes(status).last().map_or_else(|| status.message().to_owned(), ToString::to_string)
 }
 
-/// Returns whether the code means that the server did not execute the request.
-fn is_refusal(code: Code) -> bool {
-    matches!(
-        code,
-        Code::InvalidArgument
-            | Code::NotFound
-            | Code::AlreadyExists
-            | Code::PermissionDenied
-            | Code::FailedPrecondition
-            | Code::OutOfRange
-            | Code::Unimplemented
-            | Code::Unauthenticated
-            | Code::ResourceExhausted
-    )
-}
-
-/// Returns whether a text says that the request was not proposed.
-pub(crate) fn says_not_proposed(text: &str) -> bool {
-    NOTHING_PROPOSED.contains(&text) || text.contains(NOTHING_PROPOSED_PHRASE)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -174,7 +153,7 @@ mod tests {
             (Code::DataLoss, "etcdserver: corrupt cluster", false),
             (Code::Unavailable, "etcdserver: no leader", false),
             (Code::Unavailable, "there is no connection available", false),
-            (Code::Unavailable, "the member is stopping; nothing was proposed", false),
+            (Code::Unavailable, "outcome unknown: the member is stopping; nothing was proposed", true),
             (Code::ResourceExhausted, "etcdserver: too many requests", false),
             (Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded", false),
             (Code::InvalidArgument, "etcdserver: key is not provided", false),
@@ -182,6 +161,28 @@ mod tests {
         ] {
             assert_eq!(unknown(code, text, Kind::Write), expected, "{code:?} {text}");
         }
+    }
+
+    #[test]
+    fn the_trailer_overrules_the_text() {
+        for (text, name, expected) in [
+            ("a more helpful text", "no-leader", false),
+            ("etcdserver: no leader", "timed-out", true),
+            ("etcdserver: no leader", "of-a-later-version", true),
+        ] {
+            let mut status = Status::unavailable(text);
+            status.metadata_mut().insert(REASON_TRAILER, name.parse().unwrap());
+            assert_eq!(from_status(&status, Kind::Write, "a:1").is_outcome_unknown(), expected, "{name}");
+        }
+    }
+
+    #[test]
+    fn a_read_is_repeated_after_a_broken_connection_whatever_its_text() {
+        use crate::client::remote::retry::is_safe;
+        let broken = || Status::from_error(Box::new(std::io::Error::other("new words")));
+        assert!(is_safe(&from_status(&broken(), Kind::Read, "a:1"), Kind::Read));
+        assert!(from_status(&broken(), Kind::Write, "a:1").is_outcome_unknown());
+        assert!(!is_safe(&from_status(&Status::unknown("transport error"), Kind::Read, "a:1"), Kind::Read));
     }
 
     #[tokio::test]
@@ -250,8 +251,9 @@ mod tests {
             }
             far.write_all(answer).await.unwrap();
             let status = Status::from_error(Box::new(waiting.await.unwrap().unwrap_err()));
-            let error = from_status(&status, Kind::Read, "a:1").to_string();
-            assert!(error.contains("if its port uses TLS, use https://a:1"), "{error}");
+            let error = from_status(&status, Kind::Read, "a:1");
+            assert!(!crate::client::remote::retry::is_safe(&error, Kind::Read), "{error}");
+            assert!(error.to_string().contains("if its port uses TLS, use https://a:1"), "{error}");
         }
     }
 

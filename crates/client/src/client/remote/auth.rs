@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use http::uri::PathAndQuery;
 use prost::Message;
-use tonic::{Code, Status as GrpcStatus};
+use tonic::Status as GrpcStatus;
 
 use crate::client::connection::credentials::{self, Credentials};
 use crate::client::connection::failure::Kind;
@@ -101,12 +101,7 @@ impl Connection {
         match self.unary::<_, pb::AuthenticateResponse>(path, request, Kind::Read, limit).await {
             Ok(response) => credentials.store(&response.token),
             // Authentication is disabled, so no token is needed. etcd's clients do the same.
-            Err(Error::Remote { code, text, .. })
-                if code == Code::FailedPrecondition as i32
-                    && text == "etcdserver: authentication is not enabled" =>
-            {
-                Ok(())
-            }
+            Err(error) if error.is_remote_refusal(Refusal::AuthDisabled) => Ok(()),
             Err(error) => Err(error),
         }
     }
@@ -300,7 +295,7 @@ mod tests {
     #[tokio::test]
     async fn a_call_without_a_token_is_repeated_once_if_users_have_changed() -> Result<(), Error> {
         let text = "etcdserver: revision of auth store is old".into();
-        let old = Error::Remote { code: Code::InvalidArgument as i32, text, outcome_unknown: false };
+        let old = Error::Remote { code: tonic::Code::InvalidArgument as i32, text, outcome_unknown: false };
         let calls = std::cell::Cell::new(0);
         let call = |_, _| {
             calls.update(|calls| calls + 1);

@@ -35,10 +35,9 @@ use crate::client::keys::key_queues::KeyQueues;
 use crate::client::streams::starting::Starting;
 use crate::client::{Answer, Call, Connection, Consistency, Endpoint, MemberInfo, Options};
 use crate::env::Random;
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::identity::{ClusterId, NodeId};
 use crate::limits;
-use crate::transport::tls::says_certificate_is_refused;
 
 /// A write is not repeated in the last twentieth of its time.
 const LAST_ATTEMPT_SHARE: u32 = 20;
@@ -221,7 +220,7 @@ impl Remote {
             let pause = retry::pause(attempt, self.0.connections.len(), self.0.random.next_u64());
             tracing::debug!(%error, attempt, ?pause, "request failed; retrying");
             // Other attempts at such a member may only see that the connection is closed.
-            if !says_certificate_is_refused(&last.to_string()) {
+            if Reason::of(&last) != Reason::CertificateRefused {
                 last = error;
             }
             tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
@@ -305,8 +304,9 @@ impl Remote {
         for connection in self.connections() {
             answer = connection.move_leader(to).await;
             // Only the leader accepts the request, so the other endpoints are tried.
-            let elsewhere = matches!(&answer, Err(Error::Remote { text, .. }) if text.ends_with("not leader"))
-                || matches!(&answer, Err(error) if !matches!(error, Error::Remote { .. }));
+            let elsewhere = answer.as_ref().is_err_and(|error| {
+                !matches!(error, Error::Remote { .. }) || Reason::of(error) == Reason::NotLeader
+            });
             if !elsewhere {
                 break;
             }

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use tonic::Code;
 
-use crate::client::connection::failure::{Kind, says_not_proposed};
-use crate::error::Error;
+use crate::client::connection::failure::Kind;
+use crate::error::{Error, Reason};
 use crate::limits::{CALLER_RETRY_MAX, CALLER_RETRY_MIN};
 use crate::mvcc::command::Refusal;
 
@@ -16,15 +16,10 @@ use crate::mvcc::command::Refusal;
 pub(crate) fn is_safe(error: &Error, kind: Kind) -> bool {
     match error {
         Error::Remote { outcome_unknown: true, .. } | Error::Storage(_) => false,
-        Error::Remote { code, text, .. } => match Code::from_i32(*code) {
-            Code::Unavailable => true,
-            Code::ResourceExhausted => says_not_proposed(text),
-            // Codes of a connection that broke during a read.
-            Code::Unknown | Code::Cancelled | Code::Internal => {
-                kind == Kind::Read && is_broken_connection(text)
-            }
-            _ => false,
-        },
+        Error::Remote { code, .. } => {
+            *code == Code::Unavailable as i32
+                || matches!(Reason::of(error), Reason::Busy | Reason::InboundBusy)
+        }
         // One member was too slow for a read. Another one may be faster.
         Error::TimedOut => kind == Kind::Read,
         _ => error.is_retryable(),
@@ -35,13 +30,6 @@ pub(crate) fn is_safe(error: &Error, kind: Kind) -> bool {
 /// means a switchover: the lease lives on, and the same address soon leads to the new primary.
 pub(crate) fn is_switchover(error: &Error) -> bool {
     error.is_remote_refusal(Refusal::Following)
-}
-
-/// Returns whether a text is from tonic or h2 and reports a connection that broke during a request.
-fn is_broken_connection(text: &str) -> bool {
-    ["h2 protocol error", "transport error", "connection error", "stream closed", "broken pipe"]
-        .iter()
-        .any(|known| text.contains(known))
 }
 
 /// Returns whether the error is a fault of the endpoint, so that the client prefers other endpoints for a
@@ -111,9 +99,7 @@ mod tests {
                 Write,
                 false,
             ),
-            (remote(Code::Unknown, "transport error", false), Read, true),
             (remote(Code::Unknown, "panic", false), Read, false),
-            (remote(Code::Unknown, "transport error", false), Write, false),
             (remote(Code::InvalidArgument, "x", false), Read, false),
             (remote(Code::DeadlineExceeded, "x", false), Read, false),
             (Error::TimedOut, Read, true),

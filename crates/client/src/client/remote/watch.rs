@@ -17,11 +17,12 @@ use tonic::{Code, Streaming};
 
 use super::retry;
 use crate::client::connection::failure::{self, Kind};
-use crate::client::connection::{credentials, wire};
+use crate::client::connection::wire;
 use crate::client::streams::watch::{Source, Watch, WatchEvent, Watched, Watcher, begin};
 use crate::client::{Connection, Remote};
-use crate::error::Error;
+use crate::error::{Error, Reason};
 use crate::limits;
+use crate::mvcc::command::Refusal;
 use crate::proto::etcdserverpb as pb;
 
 use pb::watch_create_request::FilterType;
@@ -210,9 +211,9 @@ impl RemoteWatch {
             return Ok(Some(Watched::Compacted(response.compact_revision)));
         }
         if response.canceled {
-            let code = match response.cancel_reason.as_str() {
-                reason if reason.ends_with("has been compacted") => Code::OutOfRange,
-                reason if reason.ends_with("permission denied") => Code::PermissionDenied,
+            let code = match Reason::of_text(&response.cancel_reason) {
+                Reason::Refused(Refusal::Compacted) => Code::OutOfRange,
+                Reason::Refused(Refusal::PermissionDenied) => Code::PermissionDenied,
                 _ => Code::InvalidArgument,
             };
             let text = response.cancel_reason;
@@ -243,10 +244,8 @@ impl RemoteWatch {
     /// Records that an attempt at an endpoint has failed.
     fn blame(&self, endpoint: usize, error: &Error) {
         self.remote.blame(endpoint, Some(Instant::now() + limits::CALLER_BLAME));
-        // A member that starts holds a call until it has a quorum, so the attempt may time out first. etcd does not
-        // even answer pings until then, which hyper reports as "http2 error".
-        let waits = matches!(error, Error::TimedOut)
-            || matches!(error, Error::Remote { text, .. } if text == "etcdserver: no leader" || text == "http2 error");
+        // A member that starts holds a call until it has a quorum, so the attempt may time out first.
+        let waits = matches!(error, Error::TimedOut) || Reason::of(error) == Reason::NoLeader;
         self.waiting.send_if_modified(|all| if waits { all.insert(endpoint) } else { all.remove(&endpoint) });
     }
 
@@ -275,7 +274,7 @@ impl RemoteWatch {
 fn is_token_rejected(remote: &Remote, response: &pb::WatchResponse) -> bool {
     let Some(credentials) = remote.credentials() else { return false };
     response.canceled
-        && credentials::is_token_rejection_reason(&response.cancel_reason)
+        && Reason::of_text(&response.cancel_reason).rejects_token()
         && credentials.discard(credentials.token().as_ref())
 }
 
@@ -283,8 +282,7 @@ fn unavailable(text: &str) -> Error {
     Error::Remote { code: Code::Unavailable as i32, text: text.into(), outcome_unknown: false }
 }
 
-/// Returns whether a new stream may succeed. A broken connection has no single code, and watching changes
-/// nothing, so more codes qualify than for a read.
+/// Returns whether a new stream may succeed. Watching changes nothing, so more codes qualify than for a read.
 fn is_transient(error: &Error) -> bool {
     let broken = |code| matches!(code, Code::Unknown | Code::Cancelled | Code::Internal);
     retry::is_safe(error, Kind::Read)

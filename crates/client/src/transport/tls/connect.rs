@@ -151,28 +151,6 @@ async fn handshake(
     Ok((Box::new(WithAlerts::new(stream)), certificate))
 }
 
-/// rustls' names for the alerts of a server that rejects the client's certificate, or misses one. HTTP/2
-/// keeps only the text of an error.
-const REFUSALS: [&str; 8] = [
-    "AccessDenied",
-    "BadCertificate",
-    "CertificateExpired",
-    "CertificateRequired",
-    "CertificateRevoked",
-    "CertificateUnknown",
-    "UnknownCA",
-    "UnsupportedCertificate",
-];
-
-/// Returns whether an error text says that the server rejected the client's certificate. In TLS 1.3 this
-/// arrives after the client's handshake, so requests may have been sent already. The server has read none of
-/// them.
-pub fn says_certificate_is_refused(text: &str) -> bool {
-    text.split("received fatal alert: ")
-        .skip(1)
-        .any(|rest| REFUSALS.iter().any(|alert| rest.starts_with(alert)))
-}
-
 /// Returns whether a connection failed because another server answered: its certificate is valid, but for
 /// another name.
 pub fn is_name_mismatch(error: &io::Error) -> bool {
@@ -194,6 +172,18 @@ mod tests {
     use rustls::AlertDescription;
 
     use super::*;
+    use crate::error::reason::{Reason, says_certificate_is_refused};
+
+    #[test]
+    fn the_errors_of_rustls_are_recognized() {
+        for (error, reason) in [
+            (Error::AlertReceived(AlertDescription::UnknownCA), Reason::CertificateRefused),
+            (Error::AlertReceived(AlertDescription::ProtocolVersion), Reason::TlsMismatch),
+            (Error::InvalidCertificate(CertificateError::UnknownIssuer), Reason::CertificateInvalid),
+        ] {
+            assert_eq!(Reason::of_text(&format!("a:1: {error}")), reason);
+        }
+    }
 
     #[test]
     fn a_refused_certificate_is_told_from_other_alerts() {

@@ -32,8 +32,9 @@ mod trust;
 pub(crate) mod verifiers;
 mod x509;
 
+pub use crate::error::reason::says_certificate_is_refused;
 pub use certificate::Certificate;
-pub use connect::{Connector, is_name_mismatch, says_certificate_is_refused};
+pub use connect::{Connector, is_name_mismatch};
 #[cfg(feature = "p521")]
 pub use ecdsa::provider;
 pub use keyring::TlsError;

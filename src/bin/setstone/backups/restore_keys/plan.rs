@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use setstone::client::{Put, Refusal};
+use setstone_base::error::Reason;
 use setstone_base::error::{Error, ErrorKind};
 use setstone_base::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
 
@@ -87,12 +88,8 @@ impl Outcome {
     }
 }
 
-fn says(error: &Error, words: &str) -> bool {
-    error.kind() == ErrorKind::Invalid && error.to_string().contains(words)
-}
-
 fn is_too_large(error: &Error) -> bool {
-    says(error, "request is too large") || says(error, "message larger than max")
+    matches!(Reason::of(error), Reason::RequestTooLarge | Reason::MessageTooLarge)
 }
 
 /// Limits of one request. etcd's API does not tell those of the members, so refusals lower these.
@@ -123,7 +120,7 @@ impl BatchLimits {
     /// the next request then has fewer keys.
     pub(super) fn lower<'a>(&mut self, error: &Error, batch: impl IntoIterator<Item = &'a Saved>) -> bool {
         let (keys, bytes) = batch.into_iter().fold((0, 0), |sum, saved| (sum.0 + 1, sum.1 + saved.bytes()));
-        if keys > 1 && says(error, "too many operations") {
+        if keys > 1 && Reason::of(error) == Reason::TooManyOperations {
             self.keys = keys / 2;
         } else if keys > 1 && is_too_large(error) {
             self.bytes = bytes / 2;
