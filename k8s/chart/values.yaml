@@ -103,8 +103,8 @@ backup:
   # Retention: by the number of full backups, and by age, such as 7d.
   keep: null
   keepFor: ""
-  # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). A member reads its keys once,
-  # so put other keys into a Secret with another name, which starts a rollout.
+  # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). To change the keys,
+  # put them into a Secret with another name, which starts a rollout.
   keySecret: ""
   # "zstd" compresses plain full backups. The default is "off". Encrypted ones are always compressed.
   compression: ""

@@ -75,7 +75,7 @@ pub(super) const PORTS: &[Setting] = &[
         .help("Further addresses (ip:port) for clients, which have no TLS although --listen-client has")
         .not_in_etcd("add http URLs to --listen-client-urls"),
     Setting::new("listen-peer", "ADDRESS", |d, text| put(&mut d.config.listen_peer, address(text)))
-        .help("Address (ip:port) for connections from other members. By default it is this member's entry in --peers, or else port 2380 of the pod's IP or of 0.0.0.0")
+        .help("Address (ip:port) for connections from other members. By default it is this member's entry in --peers, or else port 2380 of the pod's IP or of 0.0.0.0. A member without peers opens no peer port")
         .not_in_etcd("use --listen-peer-urls"),
     Setting::new("listen-admin", "ADDRESS", listen_admin)
         .help("Address (ip:port) for probes, metrics and status, or none to disable them. By default it is port 2381 of the pod's IP, or else of 0.0.0.0; but of 127.0.0.1 if only this machine is served")

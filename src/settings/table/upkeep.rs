@@ -79,7 +79,7 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("initial-corrupt-check", "", |d, text| put(&mut d.config.tuning.maintenance.corrupt_check_at_start, boolean(text)))
         .help("At start, compare this member's store with those of the other members"),
     Setting::new("corrupt-check-time", "TIME", |d, text| put(&mut d.config.tuning.maintenance.corrupt_check_interval, interval(text)))
-        .help("Interval at which the leader compares the members' stores. 0 disables the check")
+        .help("Interval at which the leader compares etcd's full hash of the members' stores; 0 disables that. It always compares their digests every 10 seconds")
         .by_default("0"),
     Setting::new("backup-to", "WHERE", |d, text| some(&mut d.config.tuning.maintenance.backups, text.parse().map(Backups::to)))
         .help("Folder to which the members make backups by themselves, the same on all members: a directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER. To encrypt them, write age+s3://…, age+gs://…, age+az://… or age+file://DIRECTORY"),
