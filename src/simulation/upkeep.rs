@@ -95,36 +95,49 @@ async fn compaction(caller: &Caller, shared: &Shared, serving: &[u16], newest: i
 /// and serve reads, and accept writes again once there is room: after another program has made it, and after a compaction
 /// of deleted keys.
 async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
-    let short = blocking_voters(caller, shared, serving).await;
-    let Some((&full, minority)) = short.split_last() else { return };
-    let treat = |treatment: fn(u16) -> Treatment| short.iter().for_each(|pod| shared.treat(treatment(*pod)));
+    let mut voters = voters_in_order(caller, shared, serving).await;
+    let up = voters.iter().filter(|pod| serving.contains(pod)).count();
+    let Some(spare) = up.checked_sub(voters.len() / 2 + 1) else { return };
+    let mut filled: Vec<u16> = voters.iter().copied().take(spare + 1).collect();
+    let Some((&full, minority)) = filled.split_last() else { return };
+    let treat = |pods: &[u16], treatment: fn(u16) -> Treatment| {
+        for pod in pods {
+            shared.treat(treatment(*pod));
+        }
+    };
     write_ballast(caller, shared, full).await;
     if !minority.is_empty() {
-        for pod in minority {
-            shared.treat(Treatment::Fill(*pod));
-        }
+        treat(minority, Treatment::Fill);
         // No event shows that an alarm stays away. In this simulated time they measure and report, and the leader decides.
         tokio::time::sleep(shared.ground.stretched(3 * limits::DISK_LOOK_INTERVAL)).await;
         let with_room: Vec<u16> = serving.iter().copied().filter(|pod| !minority.contains(pod)).collect();
         all_members_write(caller, shared, &with_room, "while a majority has room").await;
         shared.count("short minorities beside which writes went on");
     }
-    // A member may make room by cutting its log. The last attempt has the driver's deadline.
+    // A member may make room by cutting its log, and a learner may become a voter. The last attempt has the driver's deadline.
     for attempt in 1.. {
-        treat(Treatment::Fill);
-        let patience = if attempt < FILLS { 3 * limits::DISK_LOOK_INTERVAL } else { Duration::MAX };
+        // A voter that did not serve may be back, and count as having room.
+        voters = voters_in_order(caller, shared, serving).await;
+        voters.truncate(voters.len().div_ceil(2));
+        filled.extend(&voters);
+        treat(&voters, Treatment::Fill);
+        let patience = if attempt < FILLS {
+            shared.ground.stretched(3 * limits::DISK_LOOK_INTERVAL)
+        } else {
+            Duration::MAX
+        };
         let refusals = all_members_refuse_writes(caller, shared, serving, full);
         if tokio::time::timeout(patience, refusals).await.is_ok() {
             break;
         }
     }
-    treat(Treatment::Room);
+    treat(&filled, Treatment::Room);
     all_members_write(caller, shared, serving, "since there is room again").await;
     shared.count("volumes that filled, and had room again");
     if shared.plan.has_reserve_file() {
         // The members refill their reserves at their next look.
         tokio::time::sleep(2 * limits::DISK_LOOK_INTERVAL).await;
-        treat(Treatment::Exhaust);
+        treat(&voters, Treatment::Exhaust);
         // A member may end the alarm at once, by cutting its log.
         let refusals = all_members_refuse_writes(caller, shared, serving, full);
         if tokio::time::timeout(5 * limits::DISK_LOOK_INTERVAL, refusals).await.is_ok() {
@@ -135,13 +148,13 @@ async fn space(caller: &mut Caller, shared: &Shared, serving: &[u16]) {
             () = all_members_write(caller, shared, serving, "since the ballast was deleted and compacted") => {}
             never = note_shrinking(shared, full) => match never {},
         }
-        treat(Treatment::Room);
+        treat(&filled, Treatment::Room);
         shared.count("full volumes that a compaction has freed");
     }
 }
 
-/// Returns the fewest voters without which the serving ones are no majority. The seed chooses them.
-async fn blocking_voters(caller: &Caller, shared: &Shared, serving: &[u16]) -> Vec<u16> {
+/// Returns the voters, the serving ones first. The seed decides their order.
+async fn voters_in_order(caller: &Caller, shared: &Shared, serving: &[u16]) -> Vec<u16> {
     let Some(asked) = serving.first() else { return Vec::new() };
     shared.waiting_for.replace(format!("the list of members from member {asked}"));
     let list = async || caller.member(usize::from(*asked))?.members().await;
@@ -152,10 +165,12 @@ async fn blocking_voters(caller: &Caller, shared: &Shared, serving: &[u16]) -> V
             Err(_) => tokio::time::sleep(AGAIN).await,
         }
     };
-    let voters: Vec<u16> = members.iter().filter(|one| !one.is_learner).map(|one| one.id.ordinal()).collect();
-    let up: Vec<u16> = serving.iter().copied().filter(|pod| voters.contains(pod)).collect();
-    let first = shared.plan.seed as usize % up.len().max(1);
-    up.iter().copied().cycle().skip(first).take(up.len().saturating_sub(voters.len() / 2)).collect()
+    let mut voters: Vec<u16> =
+        members.iter().filter(|one| !one.is_learner).map(|one| one.id.ordinal()).collect();
+    let first = shared.plan.seed as usize % voters.len().max(1);
+    voters.rotate_left(first);
+    voters.sort_by_key(|pod| !serving.contains(pod));
+    voters
 }
 
 /// Writes values that take more than the member needs free without them: its floor, and a copy of its store.
