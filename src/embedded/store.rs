@@ -15,7 +15,7 @@ use super::link::{self, Link};
 use super::local::Local;
 use super::local_watch;
 use crate::client::{
-    Alarm, Answer, Call, Client, Compact, Consistency, DeleteRange, Deleted, EventInfo, KeyValue,
+    Alarm, Answer, Call, Client, Compact, Consistency, DeleteRange, Deleted, EventInfo, KeyValue, Keyspace,
     LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages, Put, Range, RangeResult, Short, Snapshot,
     Status, StoreHash, Txn, TxnResult, Watch, Watcher,
 };
@@ -220,6 +220,10 @@ impl Client for Embedded {
 
     fn layer(&self) -> Layer<'_> {
         Layer::Store(&self.queues)
+    }
+
+    fn to_keyspace(&self) -> Option<Keyspace> {
+        Some(Keyspace::new(self.clone(), ""))
     }
 
     fn quota_use(&self, surveys: bool) -> Short<'_, Option<QuotaUse>> {

@@ -4,6 +4,7 @@ mod backups;
 mod cluster;
 mod connections;
 mod copies;
+mod counters;
 mod cut_off;
 mod damage;
 mod deadlines;

@@ -1,7 +1,7 @@
 //! What the package `setstone` needs of this one's private parts. Programs must not use it: it changes in every
 //! version, and `setstone` depends on exactly one.
 //!
-//! Four members of public types serve the same purpose, and are hidden where they are defined: `Watcher::new`,
+//! Some members of public types serve the same purpose, and are hidden where they are defined, such as `Watcher::new`,
 //! `Pages::new`, `Client::layer` and `Endpoint::for_client`.
 
 use std::sync::atomic::Ordering;

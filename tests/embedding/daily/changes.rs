@@ -11,6 +11,16 @@ use setstone::{Error, ErrorKind};
 use crate::stores::Observed;
 use crate::{alone, cluster, kinds_of_stores, leader, soon, start_all};
 
+/// Repeats a call whose turn has come too late, as on a slow machine. Returns how often that has happened.
+async fn in_turn<T, F: Future<Output = Result<T, Error>>>(mut call: impl FnMut() -> F) -> usize {
+    let mut late = 0;
+    while let Err(error) = call().await {
+        assert_eq!(error, Error::TimedOut);
+        late += 1;
+    }
+    late
+}
+
 /// Adds 1 to the key `n` in each of `tasks` tasks. Returns the number of attempts.
 async fn count(store: &Keyspace, tasks: usize) -> usize {
     let attempts = Arc::new(AtomicUsize::new(0));
@@ -21,7 +31,7 @@ async fn count(store: &Keyspace, tasks: usize) -> usize {
                 attempts.fetch_add(1, Ordering::Relaxed);
                 Some(old.unwrap_or(0) + 1)
             };
-            store.typed().update("n", add).await.unwrap();
+            in_turn(|| store.typed().update("n", add)).await;
         })
     };
     try_join_all((0..tasks).map(task)).await.unwrap();
@@ -40,7 +50,7 @@ async fn a_thousand_tasks_update_one_key_without_waste() {
 async fn tasks_take_turns_through_a_client_of_the_program_too() {
     let node = alone().await;
     let store = Observed::new(node.client());
-    try_join_all((0..200).map(|_| store.increment("n", 1))).await.unwrap();
+    join_all((0..200).map(|_| in_turn(|| store.increment("n", 1)))).await;
     assert_eq!(store.transactions.load(Ordering::Relaxed), 200);
 }
 
@@ -97,8 +107,8 @@ async fn transfer(store: &impl Client, from: &str, to: &str) -> Result<(), Error
 #[tokio::test]
 async fn transactions_keep_a_sum_and_never_see_another() {
     for (_node, store) in kinds_of_stores().await {
-        let accounts = ["a", "b", "c", "d"];
-        let transfers = (0..120).map(|at| transfer(&store, accounts[at % 3], accounts[3]));
+        let (store, accounts) = (&store, ["a", "b", "c", "d"]);
+        let transfers = (0..120).map(|at| in_turn(move || transfer(store, accounts[at % 3], accounts[3])));
         let sum = async |_| {
             let sum = store.transact(|tx| async move {
                 let mut sum = 0;
@@ -114,8 +124,7 @@ async fn transactions_keep_a_sum_and_never_see_another() {
                 sum(round).await;
             }
         };
-        let (moved, ()) = tokio::join!(try_join_all(transfers), sums);
-        moved.unwrap();
+        tokio::join!(join_all(transfers), sums);
         assert_eq!(store.typed::<i64>().get("d").await, Ok(Some(120)));
     }
 }
@@ -125,8 +134,9 @@ async fn transactions_that_share_one_key_take_turns() {
     let node = alone().await;
     let store = Observed::new(node.client());
     let accounts: Vec<String> = (0..200).map(|number| format!("account/{number}")).collect();
-    try_join_all(accounts.iter().map(|from| transfer(&store, from, "bank"))).await.unwrap();
-    assert!(store.transactions.load(Ordering::Relaxed) <= 2 * 200);
+    let late = join_all(accounts.iter().map(|from| in_turn(|| transfer(&store, from, "bank")))).await;
+    // Each call has one conflict before it waits for its turn.
+    assert!(store.transactions.load(Ordering::Relaxed) <= 2 * 200 + late.iter().sum::<usize>());
 }
 
 #[tokio::test]
@@ -178,4 +188,16 @@ async fn no_write_with_an_unknown_outcome_is_repeated_or_undone() {
     assert_eq!(errors.map(|error| error.kind()), [ErrorKind::OutcomeUnknown; 3]);
     let versions: Vec<i64> = store.get_prefix("").await.unwrap().iter().map(|pair| pair.version).collect();
     assert_eq!(versions, [1; 4]);
+}
+
+#[tokio::test]
+async fn an_unknown_outcome_goes_to_every_step_of_its_commit() {
+    let node = alone().await;
+    let observed = Observed::new(node.client());
+    observed.answers_to_lose.store(1, Ordering::Relaxed);
+    let store = observed.keyspace("");
+    let sums = join_all((0..20).map(|_| store.increment_with_ttl("n", 1, Duration::from_hours(1)))).await;
+    assert!(sums.iter().all(|sum| sum.as_ref().is_err_and(Error::is_outcome_unknown)), "{sums:?}");
+    assert_eq!(observed.transactions.load(Ordering::Relaxed), 1);
+    assert_eq!(store.increment("n", 1).await, Ok(21));
 }

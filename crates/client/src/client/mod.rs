@@ -289,6 +289,11 @@ pub trait Client: Send + Sync {
     fn layer(&self) -> Layer<'_> {
         Layer::Other
     }
+    /// Returns the same keys as a store that a task can own. Only the clients of Setstone implement it.
+    #[doc(hidden)]
+    fn to_keyspace(&self) -> Option<Keyspace> {
+        None
+    }
     /// Returns the quota of the answering member and its use, if the store tells. `surveys` asks the member to find out
     /// how much is history. Only the clients of Setstone implement it.
     #[doc(hidden)]

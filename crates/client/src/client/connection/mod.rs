@@ -190,7 +190,7 @@ impl Connection {
             timeout: options.timeout,
             credentials,
             starting,
-            queues: KeyQueues::default(),
+            queues: KeyQueues::with_timeout(options.timeout),
             random: options.dial.random(),
             channel: channel.clone(),
             kv: KvClient::new(channel.clone()).max_decoding_message_size(limits::CALLER_ANSWER_BYTES),

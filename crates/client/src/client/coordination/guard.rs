@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::AtomicI64;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::Poll;
 
 use bytes::Bytes;
@@ -78,4 +78,12 @@ pub(crate) struct Duties {
     pub(crate) reached: Option<Arc<AtomicI64>>,
     /// The name under which single tasks run.
     pub(crate) instance: Option<Bytes>,
+}
+
+impl Duties {
+    pub(crate) fn note(&self, revision: i64) {
+        if let Some(reached) = &self.reached {
+            reached.fetch_max(revision, Ordering::Relaxed);
+        }
+    }
 }

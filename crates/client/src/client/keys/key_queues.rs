@@ -15,11 +15,13 @@ use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::lease_pool::LeasePool;
+use super::steps::{Batch, OpenBatches, Step, Terms};
 use crate::client::Client;
 use crate::client::coordination::single_tasks::SingleTasks;
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
-use crate::limits::CALLER_TIMEOUT;
+use crate::error::Error;
+use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT};
 
 /// Number of queues from which on the idle ones are removed.
 const IDLE_QUEUES: usize = 256;
@@ -37,6 +39,8 @@ const LONG_GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_
 /// The queues of one client, its shared leases and its single tasks. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct KeyQueues {
+    /// Time for one call of the client, if it is not [`CALLER_TIMEOUT`].
+    timeout: Option<Duration>,
     table: Arc<Mutex<Table>>,
     leases: Arc<Mutex<LeasePool>>,
     pub(crate) tasks: SingleTasks,
@@ -55,12 +59,18 @@ struct Queue {
     pace: Arc<tokio::sync::Mutex<Pace>>,
     /// Time of the last write.
     moved: Mutex<Instant>,
+    batches: Mutex<OpenBatches>,
 }
 
 impl KeyQueues {
     /// Returns the queues of a member's own client, whose single tasks end with that member.
     pub fn of_member(tasks: SingleTasks) -> Self {
         Self { tasks, ..Self::default() }
+    }
+
+    /// Returns the queues of a remote client with this timeout.
+    pub(crate) fn with_timeout(timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..Self::default() }
     }
 
     fn queue(&self, key: &[u8]) -> Arc<Queue> {
@@ -73,7 +83,8 @@ impl KeyQueues {
             table.in_use = table.queues.len();
         }
         let now = Instant::now();
-        let queue = Arc::new(Queue { pace: Arc::new(Pace::new(now).into()), moved: now.into() });
+        let pace = Arc::new(Pace::new(now).into());
+        let queue = Arc::new(Queue { pace, moved: now.into(), batches: Mutex::default() });
         table.queues.insert(Bytes::copy_from_slice(key), queue.clone());
         queue
     }
@@ -117,6 +128,47 @@ fn queue_of<C: Client + ?Sized>(store: &C, key: &[u8]) -> Arc<Queue> {
     }
 }
 
+/// Adds a step of the counter `key` to its batch, like [`OpenBatches::join`].
+pub(super) fn join_batch<C: Client + ?Sized>(
+    store: &C,
+    key: &[u8],
+    terms: Terms,
+    step: Step,
+) -> Option<Arc<Batch>> {
+    queue_of(store, key).batches.lock().join(terms, step)
+}
+
+/// Returns the time for one call of a store.
+pub(super) fn timeout_of<C: Client + ?Sized>(store: &C) -> Duration {
+    queues_of(store).0.timeout.unwrap_or(CALLER_TIMEOUT)
+}
+
+/// The deadlines of a call that takes several calls of the store.
+#[derive(Clone, Copy)]
+pub(super) struct Deadlines {
+    /// End of the wait for a turn. In a long queue every turn comes late, and must leave the time for a read and a write.
+    pub(super) turn: Instant,
+    /// The client's timeout, after which no attempt begins.
+    pub(super) last_attempt: Instant,
+    /// A moment later, so that a call of the store that times out can still give its reason.
+    pub(super) end: Instant,
+}
+
+impl Deadlines {
+    /// Returns those of a call that begins now.
+    pub(super) fn of<C: Client + ?Sized>(store: &C) -> Self {
+        Self::after(timeout_of(store), Duration::ZERO)
+    }
+
+    /// Returns those of a call that has used `spent` of its `timeout`.
+    pub(super) fn after(timeout: Duration, spent: Duration) -> Self {
+        let now = Instant::now();
+        let last_attempt = now + timeout.saturating_sub(spent);
+        let turn = now + (timeout / 4 * 3).saturating_sub(spent);
+        Self { turn, last_attempt, end: last_attempt + CALLER_RETRY_MAX }
+    }
+}
+
 /// The turn of a task to change a key. Dropping it lets the next task begin.
 pub(crate) struct KeyTurn {
     queue: Arc<Queue>,
@@ -125,15 +177,22 @@ pub(crate) struct KeyTurn {
 }
 
 impl KeyTurn {
-    /// Waits for the tasks that came earlier. If none of them writes for [`CALLER_TIMEOUT`], the caller goes ahead, and
-    /// learns the reason from its own attempt.
-    pub(crate) async fn take<C: Client + ?Sized>(store: &C, key: &[u8]) -> Self {
-        let queue = queue_of(store, key);
+    /// Waits for the tasks that came earlier, and fails with [`Error::TimedOut`] at the deadline. If none of them writes for
+    /// half the client's timeout, the caller goes ahead: the task whose turn it is may no longer be polled.
+    pub(crate) async fn take<C: Client + ?Sized>(
+        store: &C,
+        key: &[u8],
+        deadline: Instant,
+    ) -> Result<Self, Error> {
+        let (queue, patience) = (queue_of(store, key), timeout_of(store) / 2);
         let mut locking = pin!(queue.pace.clone().lock_owned());
         let mut since = Instant::now();
         let pace = loop {
-            if let Ok(pace) = timeout_at(since + CALLER_TIMEOUT, &mut locking).await {
+            if let Ok(pace) = timeout_at(deadline.min(since + patience), &mut locking).await {
                 break Some(pace);
+            }
+            if Instant::now() >= deadline {
+                return Err(Error::TimedOut);
             }
             let moved = *queue.moved.lock();
             if moved <= since {
@@ -142,9 +201,9 @@ impl KeyTurn {
             since = moved;
         };
         if let Some(gap_end) = pace.as_ref().map(|pace| pace.gap_end).filter(|end| *end > Instant::now()) {
-            sleep_until(gap_end).await;
+            sleep_until(gap_end.min(deadline)).await;
         }
-        Self { queue, pace }
+        Ok(Self { queue, pace })
     }
 
     /// Records the outcome of a conditional write that was sent at `sent`.

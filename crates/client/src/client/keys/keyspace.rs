@@ -3,7 +3,7 @@
 use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::AtomicI64;
 
 use bytes::Bytes;
 use futures::StreamExt as _;
@@ -105,8 +105,7 @@ impl Keyspace {
 
     /// Waits until one of the fences is lost. Without a fence, it never returns.
     pub(crate) async fn fence_lost(&self) {
-        let guards = self.inherited.iter().chain([&self.duties]).filter_map(|duties| duties.guard.as_ref());
-        let mut losses: futures::stream::FuturesUnordered<_> = guards.map(Guard::lost).collect();
+        let mut losses: futures::stream::FuturesUnordered<_> = self.guards().map(Guard::lost).collect();
         if losses.next().await.is_none() {
             std::future::pending::<()>().await;
         }
@@ -134,10 +133,24 @@ impl Keyspace {
         self.all_duties().into_iter().rev().find_map(|duties| duties.instance)
     }
 
-    fn noted<T>(&self, answer: Answer<T>) -> Answer<T> {
-        if let Some(reached) = &self.duties.reached {
-            reached.fetch_max(answer.header.revision, Ordering::Relaxed);
+    /// Returns the key and the token of each fence.
+    pub(super) fn fences(&self) -> Vec<(Bytes, i64)> {
+        self.guards().map(|guard| (guard.key.clone(), guard.token)).collect()
+    }
+
+    fn guards(&self) -> impl Iterator<Item = &Guard> {
+        self.inherited.iter().chain([&self.duties]).filter_map(|duties| duties.guard.as_ref())
+    }
+
+    /// Notes the revision of a write that another keyspace has made for this one.
+    pub(super) fn note(&self, revision: i64) {
+        for duties in self.inherited.iter().chain([&self.duties]) {
+            duties.note(revision);
         }
+    }
+
+    fn noted<T>(&self, answer: Answer<T>) -> Answer<T> {
+        self.duties.note(answer.header.revision);
         answer
     }
 
@@ -193,6 +206,9 @@ macro_rules! guarded {
 impl Client for Keyspace {
     fn layer(&self) -> Layer<'_> {
         Layer::Keyspace(&self.store, &self.prefix.0)
+    }
+    fn to_keyspace(&self) -> Option<Keyspace> {
+        Some(self.clone())
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(async move {

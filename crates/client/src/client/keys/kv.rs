@@ -7,22 +7,20 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
-use tokio::time::Instant;
 
-use super::key_queues::KeyTurn;
 use super::selection::KeyRange;
-use super::{expiring, shared_leases, transact, typed};
+use super::update::{self, Write};
+use super::{counter, expiring, shared_leases, transact};
 use crate::client::coordination::singleton::Runner;
 use crate::client::coordination::{periodic, singleton};
 use crate::client::streams::mirror::Mirror;
-use crate::client::txn::{bytes, exists, missing, modified, value, when};
+use crate::client::txn::{bytes, exists, missing, value, when};
 use crate::client::{
     Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
     prefix_range,
 };
 use crate::error::Error;
-use crate::limits;
-use crate::mvcc::command::{DeleteRange, Outcome, Put, Range, TxnOp};
+use crate::mvcc::command::{DeleteRange, Put, Range};
 
 /// Short forms of the common calls of [`Client`]. Every client implements them.
 ///
@@ -154,33 +152,36 @@ pub trait Kv: Client {
     /// ```
     ///
     /// # Errors
-    /// Those of [`Client::txn`]. [`Error::TimedOut`] if other clients have written the key in between for
-    /// [`limits::CALLER_TIMEOUT`].
+    /// Those of [`Client::txn`]. [`Error::TimedOut`] if other tasks or clients keep the key busy for the client's timeout
+    /// (default 8 s).
     fn update<'a, V: AsRef<[u8]>>(
         &'a self,
         key: impl AsRef<[u8]>,
         mut change: impl FnMut(Option<&[u8]>) -> Option<V> + Send + 'a,
     ) -> Short<'a, Option<Bytes>> {
-        let change = move |old: Option<&KeyValue>| Ok(change(old.map(|old| &old.value[..])).map(bytes));
-        Box::pin(update(self, bytes(key), change))
+        let key = bytes(key);
+        Box::pin(async move {
+            let mut new = None;
+            let changed = update::run(self, key, |old| {
+                new = change(old.map(|old| &old.value[..])).map(bytes);
+                Ok(new.clone().map_or(Write::Delete, Write::Put))
+            });
+            changed.await?;
+            Ok(new)
+        })
     }
 
     /// Adds `step` to a counter, and returns the sum. The value is a decimal number, which is also JSON; a key that does
     /// not exist counts as 0.
     ///
+    /// The steps that wait in clones of one client share a commit if they have the same fence and `ttl`. Each caller gets its
+    /// own sum, whereas a watcher sees only the last one. An unknown outcome goes to all of them. With your own
+    /// implementation of [`Client`], only the steps of a [`Keyspace`] share commits.
+    ///
     /// # Errors
     /// Those of [`Kv::update`]. [`Error::Invalid`] if the value is no `i64`, or the sum would not be one.
     fn increment(&self, key: impl AsRef<[u8]>, step: i64) -> Short<'_, i64> {
-        let key = bytes(key);
-        Box::pin(async move {
-            let mut sum = 0;
-            let add = |old: Option<&KeyValue>| {
-                sum = typed::add(&key, old.map(|old| &old.value), step)?;
-                Ok(Some(sum.to_string().into()))
-            };
-            update(self, key.clone(), add).await?;
-            Ok(sum)
-        })
+        Box::pin(counter::increment(self, bytes(key), step, None))
     }
 
     /// Adds `step` to the counter of a window, such as that of a rate limit, and returns the sum. A counter that has no
@@ -190,8 +191,7 @@ pub trait Kv: Client {
     /// # Errors
     /// Those of [`Kv::increment`].
     fn increment_with_ttl(&self, key: impl AsRef<[u8]>, step: i64, ttl: Duration) -> Short<'_, i64> {
-        let key = bytes(key);
-        self.transact_owned(move |tx| async move { tx.increment_with_ttl(key, step, ttl).await })
+        Box::pin(counter::increment(self, bytes(key), step, Some(ttl)))
     }
 
     /// Runs `body` as a transaction over any keys, and returns its result. Its writes take effect together, if no key that
@@ -529,41 +529,3 @@ pub trait Kv: Client {
 }
 
 impl<C: Client + ?Sized> Kv for C {}
-
-/// Writes what `change` makes of a pair, unless another write came in between. Then it begins again.
-pub(crate) async fn update<C: Client + ?Sized>(
-    store: &C,
-    key: Bytes,
-    mut change: impl FnMut(Option<&KeyValue>) -> Result<Option<Bytes>, Error>,
-) -> Result<Option<Bytes>, Error> {
-    let mut turn = KeyTurn::take(store, &key).await;
-    let deadline = Instant::now() + limits::CALLER_TIMEOUT;
-    let read = Range { key: key.clone(), ..Range::default() };
-    let mut found = Client::get(store, read.clone(), Consistency::Linearizable).await?.value.kvs;
-    loop {
-        let old = found.first();
-        let new = change(old)?;
-        let write: TxnOp = match (&new, old) {
-            (None, None) => return Ok(None),
-            (None, Some(_)) => DeleteRange { key: key.clone(), ..DeleteRange::default() }.into(),
-            (Some(value), _) => {
-                let (key, value) = (key.clone(), value.clone());
-                Put { key, value, ignore_lease: old.is_some(), ..Put::default() }.into()
-            }
-        };
-        let unchanged = modified(&key).is(old.map_or(0, |old| old.mod_revision));
-        let sent = Instant::now();
-        let result = store.txn(when(unchanged).then(write).otherwise(read.clone()).build()).await?.value;
-        turn.record(sent, result.succeeded);
-        if result.succeeded {
-            return Ok(new);
-        }
-        if Instant::now() >= deadline {
-            return Err(Error::TimedOut);
-        }
-        found = match result.outcomes.into_iter().next() {
-            Some(Outcome::Range(found)) => found.kvs,
-            _ => return Err(Error::OutcomeUnknown("the result is not that of the transaction".into())),
-        };
-    }
-}

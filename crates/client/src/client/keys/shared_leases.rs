@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::key_queues::{KeyTurn, with_lease_pool};
+use super::key_queues::{Deadlines, KeyTurn, with_lease_pool};
 use super::lease_pool::{LeasePool, SharedLease, longest};
 use crate::client::{Client, Put, Refusal};
 use crate::env::Random as _;
@@ -42,7 +42,7 @@ pub(super) async fn take<C: Client + ?Sized>(store: &C, ttl: Duration, keys: usi
         return Ok(id);
     }
     // Otherwise each of the tasks that write at once would grant a lease.
-    let _turn = KeyTurn::take(store, GRANT_TURN).await;
+    let _turn = KeyTurn::take(store, GRANT_TURN, Deadlines::of(store).turn).await?;
     if let Some(id) = known() {
         return Ok(id);
     }

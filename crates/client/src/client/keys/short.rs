@@ -7,8 +7,9 @@ use futures::FutureExt as _;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::kv::{self, Kv};
+use super::kv::Kv;
 use super::typed::{Format, encode};
+use super::update::{self, Write};
 use crate::client::streams::mirror::Mirror;
 use crate::client::txn::bytes;
 use crate::client::{Changes, Client, KeyValue, Keyspace, Short, Typed, View, Watcher};
@@ -107,9 +108,9 @@ where
         let (store, key) = (self.store, bytes(key));
         Box::pin(async move {
             let mut new = None;
-            let changed = kv::update(store, key.clone(), |old| {
+            let changed = update::run(store, key.clone(), |old| {
                 new = change(old.map(Self::decode).transpose()?);
-                new.as_ref().map(|new| encode::<T, F>(&key, new)).transpose()
+                new.as_ref().map_or(Ok(Write::Delete), |new| encode::<T, F>(&key, new).map(Write::Put))
             });
             changed.await?;
             Ok(new)

@@ -15,7 +15,7 @@ use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
 use super::expiring::TxLeases;
-use super::key_queues::KeyTurn;
+use super::key_queues::{Deadlines, KeyTurn, timeout_of};
 use super::keyspace::whole_prefix;
 use super::selection::{KeyRange, Selection, Span};
 use super::shared_leases;
@@ -26,7 +26,6 @@ use crate::client::{
     Call, Client, Consistency, KeyValue, Range, RangeResult, Refusal, Short, Txn, TxnOp, TxnResult,
 };
 use crate::error::{Error, ErrorKind};
-use crate::limits::CALLER_TIMEOUT;
 
 /// One attempt of a transaction. [`Kv::transact`](crate::client::Kv::transact) passes it to its closure.
 ///
@@ -322,8 +321,8 @@ where
 {
     // After a conflict, the tasks that compete for its key take turns.
     let mut turn: Option<(Bytes, KeyTurn)> = None;
-    let mut wasted = Duration::ZERO;
-    while wasted < CALLER_TIMEOUT {
+    let (timeout, mut wasted) = (timeout_of(store), Duration::ZERO);
+    while wasted < timeout {
         let began = Instant::now();
         let tx = Tx::begin(whole_prefix(store), move |range, consistency| store.get(range, consistency));
         let value = match body(tx.clone()).await {
@@ -345,14 +344,15 @@ where
         if result.succeeded {
             return Ok(value);
         }
-        wasted += began.elapsed();
         if let Some(key) = keys.conflict(&result)
             && turn.as_ref().is_none_or(|(held, _)| held != key)
         {
             // One turn at a time, so that no two tasks wait for each other.
             drop(turn.take());
-            turn = Some((key.clone(), KeyTurn::take(store, key).await));
+            let deadline = Deadlines::after(timeout, wasted + began.elapsed()).turn;
+            turn = Some((key.clone(), KeyTurn::take(store, key, deadline).await?));
         }
+        wasted += began.elapsed();
     }
     Err(Error::TimedOut.into())
 }

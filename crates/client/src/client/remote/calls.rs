@@ -11,6 +11,7 @@ use crate::client::cluster::quota_use::QuotaUse;
 use crate::client::connection::Connection;
 use crate::client::connection::failure::Kind;
 use crate::client::keys::key_queues::Layer;
+use crate::client::keys::keyspace::Keyspace;
 use crate::client::remote::Remote;
 use crate::client::{
     Alarm, Call, Client, Consistency, EventInfo, LeaseGranted, LeaseLife, MemberChange, MemberInfo, Pages,
@@ -35,6 +36,9 @@ impl Connection {
 impl Client for Connection {
     fn layer(&self) -> Layer<'_> {
         Layer::Store(&self.queues)
+    }
+    fn to_keyspace(&self) -> Option<Keyspace> {
+        Some(Keyspace::new(self.clone(), ""))
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(self.in_order(move |on, limit| on.get_within(range.clone(), consistency, limit)))
@@ -116,6 +120,9 @@ impl Client for Connection {
 impl Client for Remote {
     fn layer(&self) -> Layer<'_> {
         Layer::Store(self.queues())
+    }
+    fn to_keyspace(&self) -> Option<Keyspace> {
+        Some(Keyspace::new(self.clone(), ""))
     }
     fn get(&self, range: Range, consistency: Consistency) -> Call<'_, RangeResult> {
         Box::pin(
