@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use setstone::ErrorKind;
-use setstone::client::toolkit::Ranges as _;
-use setstone::client::{self, Keyspace, Kv as _, Refusal};
+use setstone::client::toolkit::{Queue, Ranges as _};
+use setstone::client::{self, Change, Keyspace, Kv as _, Refusal};
 
 use crate::{kinds_of_stores, soon};
 
@@ -17,6 +17,7 @@ const LONG: Duration = Duration::from_mins(10);
 pub async fn all_work_on(store: &Keyspace) {
     a_range_is_deleted_at_once(&store.keyspace("range/")).await;
     a_transaction_sees_the_ranges_that_it_has_deleted(&store.keyspace("tx-range/")).await;
+    ranges_skip_the_queues_of_their_keyspace(&store.keyspace("prune/")).await;
     a_write_keeps_the_expiry_that_its_key_has_by_then(&store.keyspace("keep/")).await;
     counters_lose_no_step_and_a_window_keeps_its_lease(&store.keyspace("counters/")).await;
     keys_share_leases_and_outlive_the_loss_of_one(&store.keyspace("shared/")).await;
@@ -79,6 +80,53 @@ async fn a_transaction_sees_the_ranges_that_it_has_deleted(store: &Keyspace) {
         Ok(())
     });
     assert_eq!((cleared.await, store.range(..).await), (Ok(()), Ok(vec![])));
+}
+
+async fn ranges_skip_the_queues_of_their_keyspace(store: &Keyspace) {
+    let (mail, typed) = (Queue::<String>::new(store.clone(), "mail", LONG), store.typed::<u8>());
+    let fill = async || try_join_all(["#", "2026", "2027"].map(|key| typed.put(key, &1))).await.unwrap();
+    let jobs = async || mail.counts().await.unwrap().total();
+    let all = ["#", "2026", "2027"].map(|key| (Bytes::from(key), 1)).to_vec();
+    mail.push(&"report".into()).await.unwrap();
+    fill().await;
+    assert_eq!(store.delete_range(.."2027").await, Ok(2));
+    assert_eq!((store.delete_prefix(".").await, jobs().await), (Ok(0), 1));
+    fill().await;
+    let pruned = store.transact(|tx| async move {
+        tx.delete_range(.."2027");
+        tx.delete_prefix(".set");
+        Ok(())
+    });
+    assert_eq!((pruned.await, typed.get_prefix("").await, jobs().await), (Ok(()), Ok(all[2..].to_vec()), 1));
+
+    fill().await;
+    assert_eq!(typed.range(..).limit(2).await, Ok(all[..2].to_vec()));
+    assert_eq!(typed.range(..).rev().after("2026").limit(1).await, Ok(all[..1].to_vec()));
+    let (mut mirror, mut watch, view) = (typed.mirror(""), typed.watch_prefix(""), typed.view(""));
+    assert!(matches!(mirror.next().await, Some(Ok(Change::Present { values, .. })) if values == all));
+    let (runs, mail) = (&AtomicUsize::new(0), &mail);
+    let listed = store.transact(|tx| async move {
+        let listed = tx.range(..).json::<u8>().await?;
+        if runs.fetch_add(1, Ordering::Relaxed) == 0 {
+            mail.push(&"no conflict".into()).await?;
+        }
+        tx.put("2028", "1");
+        Ok(listed)
+    });
+    assert_eq!((listed.await, runs.load(Ordering::Relaxed)), (Ok(all), 1));
+    for changes in [&mut mirror, &mut watch] {
+        assert!(matches!(changes.next().await, Some(Ok(Change::Put { key, .. })) if key == "2028"));
+    }
+    view.wait_for(store.get("2028").await.unwrap().unwrap().mod_revision).await.unwrap();
+    assert_eq!(view.entries().unwrap().0.len(), 4);
+
+    // A caller that names the keys, or clears the keyspace, means them.
+    assert_eq!(store.typed::<String>().get_prefix(".setstone/queues/mail/jobs/").await.unwrap().len(), 2);
+    for prefix in [".setstone/", ""] {
+        mail.push(&"report".into()).await.unwrap();
+        store.delete_prefix(prefix).await.unwrap();
+        assert_eq!(jobs().await, 0);
+    }
 }
 
 async fn a_write_keeps_the_expiry_that_its_key_has_by_then(store: &Keyspace) {

@@ -8,19 +8,19 @@ use bytes::Bytes;
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 
-use super::selection::KeyRange;
+use super::selection::{KeyRange, Span};
 use super::update::{self, Write};
 use super::{counter, expiring, shared_leases, transact};
 use crate::client::coordination::singleton::Runner;
 use crate::client::coordination::{periodic, singleton};
 use crate::client::streams::mirror::Mirror;
-use crate::client::txn::{bytes, exists, missing, value, when};
+use crate::client::txn::{Transaction, always, bytes, exists, missing, value, when};
 use crate::client::{
     Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
     prefix_range,
 };
 use crate::error::Error;
-use crate::mvcc::command::{DeleteRange, Put, Range};
+use crate::mvcc::command::{DeleteRange, Outcome, Put, Range};
 
 /// Short forms of the common calls of [`Client`]. Every client implements them.
 ///
@@ -493,18 +493,26 @@ pub trait Kv: Client {
         Box::pin(Client::delete(self, delete).map_ok(|answer| answer.value.deleted > 0))
     }
 
-    /// Deletes all keys that start with `prefix`, at once. Returns their number. An empty prefix selects every
-    /// key.
+    /// Deletes all keys that start with `prefix`, like [`Kv::delete_range`]. An empty prefix selects every key.
     fn delete_prefix(&self, prefix: impl AsRef<[u8]>) -> Short<'_, i64> {
-        let (key, range_end) = prefix_range(prefix.as_ref());
-        let delete = DeleteRange { key, range_end, ..DeleteRange::default() };
-        Box::pin(Client::delete(self, delete).map_ok(|answer| answer.value.deleted))
+        self.delete_range(KeyRange(Span::of_prefix(prefix.as_ref())))
     }
 
     /// Deletes a range of keys, such as `"a".."m"`, at once. Returns their number.
+    ///
+    /// It skips this store's keys below `.setstone/`, which hold its queues and single tasks, unless a bound of the range
+    /// begins with that prefix, or the range is `..`. [`Client::delete`] skips nothing.
     fn delete_range(&self, keys: impl Into<KeyRange>) -> Short<'_, i64> {
-        let Some(delete) = keys.into().0.deletion() else { return Box::pin(std::future::ready(Ok(0))) };
-        Box::pin(Client::delete(self, delete).map_ok(|answer| answer.value.deleted))
+        let mut parts: Vec<_> = keys.into().0.deletable().iter().filter_map(Span::deletion).collect();
+        Box::pin(async move {
+            if parts.len() < 2 {
+                let Some(delete) = parts.pop() else { return Ok(0) };
+                return Ok(Client::delete(self, delete).await?.value.deleted);
+            }
+            let result = self.txn(parts.into_iter().fold(always(), Transaction::then).build()).await?.value;
+            let count = |outcome| if let Outcome::DeleteRange(part) = outcome { part.deleted } else { 0 };
+            Ok(result.outcomes.into_iter().map(count).sum())
+        })
     }
 
     /// Returns this store with values of the type `T`, which serde converts to JSON and back.

@@ -8,7 +8,7 @@
 //! * `typed`: values of Rust types; `exact_json`: those that JSON cannot hold
 //! * `expiring`: keys with a lease of their own; `shared_leases`: those that share one
 //! * `update`: the change of one key; `counter`: that of a counter, for many callers at once
-//! * `selection`: ranges with a limit and a direction (pure)
+//! * `selection`: ranges with a limit and a direction (pure); `reads`: their requests
 //! * `tx_keys`: the reads and writes of a transaction (pure)
 //! * `transact`: transactions as closures
 //! * `kv`: short forms of the common calls; `short`: those of keyspaces and typed stores
@@ -21,6 +21,7 @@ pub(crate) mod keyspace;
 pub(crate) mod kv;
 mod lease_pool;
 pub(crate) mod prefix;
+pub(crate) mod reads;
 pub(crate) mod selection;
 mod shared_leases;
 pub(crate) mod short;

@@ -11,6 +11,9 @@ use crate::client::{Compare, DeleteRange, KeyValue, Range, SortOrder, prefix_ran
 /// The smallest key. As the end of a request, it means that the range has no end.
 const ZERO: Bytes = Bytes::from_static(b"\0");
 
+/// Prefix of the keys that this library stores in a keyspace: those of queues and single tasks.
+const RESERVED: &[u8] = b".setstone/";
+
 /// A range of keys. Every Rust range of keys converts to it: `"a".."m"`, `first..=last`, `key..`, `..` and a pair of
 /// [`Bound`]s. A range that ends before it starts is empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -48,6 +51,10 @@ fn successor(key: &[u8]) -> Bytes {
     [key, &[0]].concat().into()
 }
 
+fn is_below_reserved(key: &Bytes) -> bool {
+    key.starts_with(RESERVED)
+}
+
 impl Span {
     pub(crate) fn new(start: Bound<&[u8]>, end: Bound<&[u8]>) -> Self {
         let start = match start {
@@ -78,6 +85,19 @@ impl Span {
 
     pub(crate) fn contains(&self, key: &Bytes) -> bool {
         *key >= self.start && self.end.as_ref().is_none_or(|end| key < end)
+    }
+
+    /// Returns the library's own keys, unless a bound of this span names them.
+    pub(crate) fn reserved(&self) -> Option<Self> {
+        let is_folder = RESERVED.strip_suffix(b"/") == Some(&self.start[..]);
+        let is_named = is_folder || [&self.start].into_iter().chain(&self.end).any(is_below_reserved);
+        (!is_named).then(|| Self::of_prefix(RESERVED))
+    }
+
+    /// Returns the parts that a deletion of this span removes. Only one of all keys includes the [reserved](Self::reserved) ones.
+    pub(crate) fn deletable(&self) -> Vec<Self> {
+        let is_everything = *self == Self::of_prefix(b"");
+        self.without(self.reserved().filter(|_| !is_everything).as_slice())
     }
 
     /// Returns the condition that no key of the span was written after `revision`.
@@ -126,11 +146,18 @@ pub(crate) struct Selection {
     pub(crate) span: Span,
     pub(crate) limit: usize,
     pub(crate) is_descending: bool,
+    /// Keys of the span that the read skips.
+    pub(crate) skipped: Option<Span>,
 }
 
 impl Selection {
     pub(crate) fn all_of(span: Span) -> Self {
-        Self { span, limit: usize::MAX, is_descending: false }
+        Self { span, limit: usize::MAX, is_descending: false, skipped: None }
+    }
+
+    /// Returns the selection without the [reserved](Span::reserved) keys, which hold no values of the caller's type.
+    pub(crate) fn typed(self) -> Self {
+        Self { skipped: self.span.reserved(), ..self }
     }
 
     /// Returns the selection that continues after `key`, in its direction.
@@ -140,10 +167,10 @@ impl Selection {
         Self { span: self.span.within(rest), ..self }
     }
 
-    /// Returns the selections of the keys that are not `deleted`, in the direction of the read.
+    /// Returns the selections of the keys that are neither `deleted` nor skipped, in the direction of the read.
     pub(crate) fn without(&self, deleted: &[Span]) -> Vec<Self> {
-        let mut parts: Vec<_> =
-            self.span.without(deleted).into_iter().map(|span| Self { span, ..*self }).collect();
+        let spans = self.span.without(&[deleted, self.skipped.as_slice()].concat());
+        let mut parts: Vec<_> = spans.into_iter().map(|span| Self { span, skipped: None, ..*self }).collect();
         if self.is_descending {
             parts.reverse();
         }
@@ -169,7 +196,8 @@ impl Selection {
         &self,
         stored: &[KeyValue],
         mut written: BTreeMap<Bytes, Option<Bytes>>,
-    ) -> (Vec<(Bytes, Bytes)>, Span) {
+    ) -> (Vec<(Bytes, Bytes)>, Vec<Span>) {
+        written.retain(|key, _| self.skipped.as_ref().is_none_or(|skipped| !skipped.contains(key)));
         for pair in stored {
             written.entry(pair.key.clone()).or_insert_with(|| Some(pair.value.clone()));
         }
@@ -183,7 +211,7 @@ impl Selection {
         let (last, open) =
             (last.map_or(Bound::Unbounded, |(key, _)| Bound::Included(&key[..])), Bound::Unbounded);
         let reached = if self.is_descending { Span::new(last, open) } else { Span::new(open, last) };
-        (pairs, self.span.clone().within(reached))
+        (pairs, self.span.clone().within(reached).without(self.skipped.as_slice()))
     }
 }
 
@@ -218,6 +246,28 @@ mod tests {
         }
         found.truncate(if range.limit > 0 { range.limit as usize } else { usize::MAX });
         found
+    }
+
+    #[test]
+    fn a_range_spares_the_reserved_keys_unless_it_names_them_or_deletes_everything() {
+        let (job, prefix) =
+            (Bytes::from(".setstone/queues/q/jobs/1"), |text: &str| Span::of_prefix(text.as_bytes()));
+        for (span, is_deleted, is_listed) in [
+            (KeyRange::from(.."2027").0, false, false),
+            (KeyRange::from("#"..).0, false, false),
+            (KeyRange::from(".setstone-old".."z").0, false, false),
+            (prefix("."), false, false),
+            (prefix(""), true, false),
+            (KeyRange::from(""..).0, true, false),
+            (prefix(".setstone"), true, true),
+            (prefix(".setstone/"), true, true),
+            (prefix(".setstone/queues/q/"), true, true),
+            (KeyRange::from(..".setstone/tasks/").0, true, true),
+        ] {
+            assert_eq!(span.deletable().iter().any(|part| part.contains(&job)), is_deleted, "{span:?}");
+            let parts = Selection::all_of(span.clone()).typed().without(&[]);
+            assert_eq!(parts.iter().any(|part| part.span.contains(&job)), is_listed, "{span:?}");
+        }
     }
 
     proptest! {
@@ -256,12 +306,12 @@ mod tests {
             expected.truncate(limit);
 
             let span = Span::new(bounds.0.as_ref().map(|key| &key[..]), bounds.1.as_ref().map(|key| &key[..]));
-            let selection = Selection { span, limit, is_descending };
+            let selection = Selection { span, limit, is_descending, skipped: None };
             written.retain(|key, _| selection.span.contains(key));
             let request = selection.request(written.values().filter(|value| value.is_none()).count());
             let found = request.map_or_else(Vec::new, |range| answer(&range, stored.into_iter()));
             let (pairs, seen) = selection.merge(&found, written);
-            prop_assert!(pairs.iter().all(|(key, _)| seen.contains(key)));
+            prop_assert!(pairs.iter().all(|(key, _)| seen.iter().any(|span| span.contains(key))));
             prop_assert_eq!(pairs, expected);
         }
     }

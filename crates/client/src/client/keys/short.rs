@@ -8,11 +8,13 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::kv::Kv;
+use super::reads;
+use super::selection::{Selection, Span};
 use super::typed::{Format, encode};
 use super::update::{self, Write};
 use crate::client::streams::mirror::Mirror;
 use crate::client::txn::bytes;
-use crate::client::{Changes, Client, KeyValue, Keyspace, Short, Typed, View, Watcher};
+use crate::client::{Changes, Client, Consistency, KeyValue, Keyspace, Short, Typed, View, Watcher};
 
 /// The calls whose names [`Client`] has, too.
 impl Keyspace {
@@ -59,8 +61,11 @@ where
 
     /// Reads all keys that start with `prefix`, in key order, with their values. One value that cannot be decoded fails
     /// the call; `range_prefix(prefix)` with [`results`](crate::client::toolkit::Scan::results) has the others.
+    ///
+    /// Like all lists and streams of typed values, it skips the keys below `.setstone/`, unless `prefix` names them.
     pub fn get_prefix(&self, prefix: impl AsRef<[u8]>) -> Short<'a, Vec<(Bytes, T)>> {
-        let found = Kv::get_prefix(self.store, prefix);
+        let selection = Selection::all_of(Span::of_prefix(prefix.as_ref())).typed();
+        let found = reads::select(self.store, selection, Consistency::Linearizable);
         let decode = |pair: KeyValue| Ok((pair.key.clone(), Self::decode(&pair)?));
         Box::pin(found.map(move |found| found?.into_iter().map(decode).collect()))
     }
@@ -73,12 +78,13 @@ where
     /// Watches a key from this call on. The stream ends with an error if the watch does, for example because a
     /// compaction has overtaken it. [`Typed::mirror`] goes on.
     pub fn watch(&self, key: impl AsRef<[u8]>) -> Changes<T> {
-        Changes::of_watcher(Kv::watch(self.store, key), Self::decode)
+        Changes::of_watcher(Kv::watch(self.store, key), None, Self::decode)
     }
 
     /// Watches all keys that start with `prefix`, like [`Typed::watch`].
     pub fn watch_prefix(&self, prefix: impl AsRef<[u8]>) -> Changes<T> {
-        Changes::of_watcher(self.store.watch_prefix(prefix), Self::decode)
+        let skipped = Span::of_prefix(prefix.as_ref()).reserved();
+        Changes::of_watcher(self.store.watch_prefix(prefix), skipped, Self::decode)
     }
 
     /// Returns the present values of the keys that start with `prefix`, and then their changes, like [`Kv::mirror`].
@@ -86,7 +92,7 @@ where
     where
         C: Clone + 'static,
     {
-        Changes::of_mirror(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()), Self::decode)
+        Changes::of_mirror(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()).typed(), Self::decode)
     }
 
     /// Returns a copy of the values of the keys that start with `prefix`, which follows the store. It is filled in the
@@ -96,7 +102,7 @@ where
         C: Clone + 'static,
         T: Sync,
     {
-        View::open(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()), Self::decode)
+        View::open(Mirror::new(Arc::new(self.store.clone()), prefix.as_ref()).typed(), Self::decode)
     }
 
     /// Changes a value, like [`Kv::update`]. Returns the new value.

@@ -171,9 +171,12 @@ impl Tx<'_> {
 
     /// Deletes a range of keys, such as `"a".."m"`. It does not read them, so their changes are no conflict.
     ///
-    /// The range counts as one write, whatever its size. A later write of a key in it splits it, and so counts twice.
+    /// It skips `.setstone/` as [`Kv::delete_range`](crate::client::Kv::delete_range) does. The range counts as one write,
+    /// whatever its size, or as two if it reaches around that prefix. A later write of a key in it splits it, and so counts twice.
     pub fn delete_range(&self, keys: impl Into<KeyRange>) {
-        self.0.keys.lock().delete_span(keys.into().0);
+        for span in keys.into().0.deletable() {
+            self.0.keys.lock().delete_span(span);
+        }
     }
 
     /// Deletes all keys that start with `prefix`, like [`Tx::delete_range`]. An empty prefix selects every key.
@@ -235,10 +238,12 @@ impl<'a> Tx<'a> {
         }
         let (pairs, seen) = selection.merge(&stored, own);
         let mut keys = self.0.keys.lock();
-        for pair in stored.into_iter().filter(|pair| seen.contains(&pair.key)) {
+        for pair in stored.into_iter().filter(|pair| seen.iter().any(|span| span.contains(&pair.key))) {
             keys.read.insert(pair.key.clone(), Some(pair));
         }
-        keys.spans.extend(revision.map(|revision| (seen, revision)));
+        if let Some(revision) = revision {
+            keys.spans.extend(seen.into_iter().map(|span| (span, revision)));
+        }
         Ok(pairs)
     }
 

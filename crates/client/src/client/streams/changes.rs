@@ -9,6 +9,7 @@ use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _};
 
 use super::mirror::{Mirror, Step};
+use crate::client::keys::selection::Span;
 use crate::client::{EventKind, KeyValue, Refusal, WatchEvent, Watched, Watcher};
 use crate::error::Error;
 
@@ -58,9 +59,9 @@ impl<T: Send + 'static> Changes<T> {
         self.0.next().await
     }
 
-    pub(crate) fn of_watcher(watcher: Watcher, decode: Decode<T>) -> Self {
-        let steps = watcher.map(|item| match item? {
-            Watched::Events(events) => Ok(Step::Events(events)),
+    pub(crate) fn of_watcher(watcher: Watcher, skipped: Option<Span>, decode: Decode<T>) -> Self {
+        let steps = watcher.map(move |item| match item? {
+            Watched::Events(events) => Ok(Step::Events(events).without(skipped.as_ref())),
             Watched::Began(_) | Watched::Progress(_) => Ok(Step::Progress),
             Watched::Compacted(_) => Err(Refusal::Compacted.into()),
         });

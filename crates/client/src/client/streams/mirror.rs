@@ -11,6 +11,7 @@ use bytes::Bytes;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::client::keys::selection::Span;
 use crate::client::{
     Answer, Client, ClusterId, Consistency, EventKind, KeyValue, Range, RangeResult, Refusal, Watch,
     WatchEvent, Watched, Watcher, prefix_range,
@@ -36,6 +37,24 @@ pub(crate) enum Step {
     Progress,
     /// What was delivered cannot be continued. The present values follow.
     Outdated,
+}
+
+impl Step {
+    /// Returns the step without the keys of a span.
+    pub(crate) fn without(mut self, skipped: Option<&Span>) -> Self {
+        let Some(skipped) = skipped else { return self };
+        match &mut self {
+            Self::Present { pairs, .. } => pairs.retain(|pair| !skipped.contains(&pair.key)),
+            Self::Events(events) => {
+                events.retain(|event| !skipped.contains(&event.kv.key));
+                if events.is_empty() {
+                    return Self::Progress;
+                }
+            }
+            Self::Progress | Self::Outdated => {}
+        }
+        self
+    }
 }
 
 /// The state of the store up to which everything is delivered.
@@ -70,6 +89,8 @@ impl Position {
 /// Reads the keys of a prefix, and then watches them. It never ends: after an error it continues where it was.
 pub(crate) struct Mirror {
     source: Source,
+    /// Keys that it follows, but does not deliver.
+    skipped: Option<Span>,
     /// `None` if the keys must be read.
     position: Option<Position>,
     watcher: Option<Watcher>,
@@ -84,12 +105,18 @@ impl Mirror {
         let (key, range_end) = prefix_range(prefix);
         Self {
             source: Source { store, key, range_end },
+            skipped: None,
             position: None,
             watcher: None,
             next_check: Instant::now() + CHECK,
             has_failed: false,
             progress_wanted: Arc::default(),
         }
+    }
+
+    /// Skips the [reserved](Span::reserved) keys, which hold no values of the caller's type.
+    pub(crate) fn typed(self) -> Self {
+        Self { skipped: Span::of_prefix(&self.source.key).reserved(), ..self }
     }
 
     /// Returns the revision up to which everything is delivered.
@@ -113,7 +140,7 @@ impl Mirror {
             Ok(_) => {}
             Err(_) => (self.watcher, self.has_failed) = (None, true),
         }
-        step
+        step.map(|step| step.without(self.skipped.as_ref()))
     }
 
     async fn step(&mut self) -> Result<Step, Error> {

@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use serde::de::DeserializeOwned;
 
 use crate::client::keys::selection::{KeyRange, Selection, Span};
-use crate::client::keys::typed;
+use crate::client::keys::{reads, typed};
 use crate::client::txn::bytes;
 use crate::client::{Client, Consistency, Format, Json, KeyValue, Short, Tx, Typed};
 use crate::error::Error;
@@ -31,6 +31,9 @@ use crate::error::Error;
 /// # Ok(())
 /// # }
 /// ```
+///
+/// Reads of decoded values skip the keys below `.setstone/`, which hold queues and single tasks, unless a bound of the range
+/// begins with that prefix.
 ///
 /// A transaction sees its own writes, and runs again if another client adds, changes or deletes a key in the part of the
 /// range that it has read. If it writes, the range and each key of the result count against `max-txn-ops` (default 128).
@@ -91,6 +94,10 @@ impl<'a, T: 'a> Scan<'a, T> {
         self
     }
 
+    fn typed(self) -> Self {
+        Self { selection: self.selection.typed(), ..self }
+    }
+
     fn convert<U>(self, item: fn(Decoded<T>) -> Decoded<U>) -> Scan<'a, U>
     where
         U: 'a,
@@ -106,7 +113,7 @@ impl<'a> Scan<'a, (Bytes, Bytes)> {
     /// Decodes the values as JSON. If one is not a `T`, the read fails with [`Error::Invalid`], which names its key.
     /// [`Scan::results`] has the others then.
     pub fn json<T: DeserializeOwned + 'a>(self) -> Scan<'a, (Bytes, T)> {
-        self.convert(|pair| pair.and_then(|(key, value)| decoded::<T, Json>(key, &value)))
+        self.typed().convert(|pair| pair.and_then(|(key, value)| decoded::<T, Json>(key, &value)))
     }
 }
 
@@ -147,10 +154,7 @@ impl<C: Client + ?Sized> Ranges for C {
 
     fn range(&self, keys: impl Into<KeyRange>) -> Scan<'_, KeyValue> {
         Scan::new(keys.into(), move |selection| {
-            Box::pin(async move {
-                let Some(range) = selection.request(0) else { return Ok(Vec::new()) };
-                Ok(self.get(range, Consistency::Linearizable).await?.value.kvs)
-            })
+            Box::pin(reads::select(self, selection, Consistency::Linearizable))
         })
     }
 }
@@ -159,7 +163,10 @@ impl<C: Client + ?Sized, T: DeserializeOwned + 'static, F: Format> Ranges for Ty
     type Item = (Bytes, T);
 
     fn range(&self, keys: impl Into<KeyRange>) -> Scan<'_, (Bytes, T)> {
-        self.store.range(keys).convert(|pair| pair.and_then(|pair| decoded::<T, F>(pair.key, &pair.value)))
+        self.store
+            .range(keys)
+            .typed()
+            .convert(|pair| pair.and_then(|pair| decoded::<T, F>(pair.key, &pair.value)))
     }
 }
 
