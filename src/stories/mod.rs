@@ -22,6 +22,7 @@ mod locks;
 mod long_reads;
 mod memory;
 mod overtaken_reads;
+mod periodic;
 mod ports;
 mod preferred_zones;
 mod problems;

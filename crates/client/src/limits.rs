@@ -36,6 +36,10 @@ pub(crate) const SHARED_LEASE_KEYS: usize = 256;
 pub(crate) const SHARED_LEASES: usize = 256;
 /// Time after which another instance takes over a periodic task from a dead one. It outlasts several elections.
 pub(crate) const PERIODIC_TASK_TTL: Duration = Duration::from_secs(10);
+/// Longest pause after a failed run of a periodic task. It bounds how late the run is after an outage.
+pub(crate) const PERIODIC_BACKOFF: Duration = Duration::from_mins(5);
+/// Interval at which a waiting periodic task reads the clock, which may be set while a timer runs.
+pub(crate) const PERIODIC_CLOCK_CHECK: Duration = Duration::from_mins(1);
 
 // Work queues.
 

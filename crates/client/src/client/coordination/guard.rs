@@ -8,6 +8,7 @@ use std::task::Poll;
 use bytes::Bytes;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 use super::lease::End;
 use crate::client::Compare;
@@ -44,6 +45,8 @@ pub(crate) struct Guard {
     pub(crate) tenure: Tenure,
     /// Cancelled when the run ends.
     pub(crate) ended: CancellationToken,
+    /// Writes that outlast the run. The place is given up after them.
+    pub(crate) last_writes: TaskTracker,
 }
 
 impl Guard {

@@ -3,13 +3,15 @@
 //! From bottom to top:
 //! * `lease`: a lease that is renewed in the background; `guard`: the fence that rests on one
 //! * `single_tasks`: those of a member, which end with it
+//! * `failures`: errors and panics of a program's tasks
 //! * `queue`: a place in a queue of keys
 //! * `lock`, `election`: a lock or leadership is the first place
 //! * `singleton`: a task that runs while it has the first place
-//! * `periodic`: such a task once per interval; `clock`: the time by which it is due
+//! * `periodic`: such a task once per interval or day; `clock`: the time by which it is due
 
 pub(crate) mod clock;
 pub(crate) mod election;
+pub(crate) mod failures;
 pub(crate) mod guard;
 pub(crate) mod lease;
 pub(crate) mod lock;

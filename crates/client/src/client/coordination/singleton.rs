@@ -2,13 +2,17 @@
 
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
+use super::clock::{now, since};
+use super::failures;
 use super::guard::Guard;
 use super::queue::{Claim, HeldKey};
 use super::single_tasks::SingleTasks;
@@ -22,8 +26,10 @@ use crate::limits::CALLER_RETRY_MAX;
 const PREFIX: &[u8] = b".setstone/tasks/";
 /// Time that a task has to notice a shutdown, before its place is handed on anyway.
 pub(crate) const NOTICE: Duration = Duration::from_millis(500);
+/// Time that the last writes of a run may keep its place. With [`NOTICE`], it is below the 3 s that a member's stop waits.
+const LAST_WRITES: Duration = Duration::from_secs(2);
 /// Shortest and longest pause before a task that has failed runs again.
-const RERUN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
+pub(super) const RERUN: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(10));
 
 /// The run of a single task that has its place. [`Kv::singleton_runner`](crate::client::Kv::singleton_runner) returns it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,17 +47,54 @@ pub struct Runner {
 ///
 /// A process may hang at any instruction, and continue when another one has taken its place. So the receiver of each
 /// effect must check the fence: write through [`Fence::store`], and send [`Fence::token`] to other systems.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct Fence {
-    token: i64,
+    pub(super) guard: Guard,
     store: Keyspace,
+    /// Unix time in milliseconds.
+    pub(super) due: i64,
+    /// `None` unless the task is periodic.
+    pub(super) run: Option<Arc<PeriodicRun>>,
+}
+
+/// What the clones of a periodic run's fence share.
+pub(super) struct PeriodicRun {
+    /// Key of the schedule in the whole store.
+    pub(super) key: Bytes,
+    pub(super) completion: Mutex<Completion>,
+}
+
+/// How far [`Fence::complete`] has got.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Completion {
+    Open,
+    /// It has begun or failed, or the run is over. Only the store can tell whether it took effect.
+    Closed,
+    Committed,
+}
+
+impl fmt::Debug for Fence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Fence")
+            .field("token", &self.token())
+            .field("store", &self.store)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Fence {
     /// Returns the fencing token, which is higher than that of every earlier run. It is a revision of the store, so it
     /// goes back if a new cluster is seeded from an old backup and keeps its revisions.
     pub fn token(&self) -> i64 {
-        self.token
+        self.guard.token
+    }
+
+    /// Returns the time for which this run of a periodic task was scheduled. A repetition has the same one, unless a later
+    /// run has become due meanwhile, so other systems can use it to ignore a repeated request.
+    ///
+    /// For another single task, it is the time at which the run got its place.
+    pub fn due(&self) -> SystemTime {
+        UNIX_EPOCH + since(0, self.due)
     }
 
     /// Returns the store for the writes of this run. Once the run has lost its place, each write of a key fails with
@@ -102,8 +145,8 @@ where
             }
             Err(error) => return Err(error),
         };
-        let fence =
-            Fence { token: guard.token, store: Keyspace::new(whole.clone().guarded(guard.clone()), &prefix) };
+        let fenced = Keyspace::new(whole.clone().guarded(guard.clone()), &prefix);
+        let fence = Fence { guard: guard.clone(), store: fenced, due: now(), run: None };
         let result = tokio::select! {
             biased;
             () = guard.lost() => Err(Error::Fenced),
@@ -137,7 +180,7 @@ pub(crate) async fn holder(store: &Keyspace, name: &[u8]) -> Result<Option<KeyVa
     Leadership::leader(&whole, lock_name(&[&prefix[..], name].concat())).await
 }
 
-/// Runs `task` like [`run`], and again after each of its errors.
+/// Runs `task` like [`run`], and again after each of its errors and panics.
 pub(crate) async fn run_until_ok<T, E: fmt::Display, F>(
     store: &Keyspace,
     name: &[u8],
@@ -152,8 +195,8 @@ where
     loop {
         let began = Instant::now();
         let attempt = |fence| {
-            let running = task(fence);
-            async { Ok(running.await.map_err(|error| error.to_string())) }
+            let begun = failures::begin(|| task(fence));
+            async { Ok(failures::finish(begun).await) }
         };
         let error = match run(store, name, ttl, attempt).await? {
             Ok(value) => return Ok(value),
@@ -185,11 +228,13 @@ async fn hold(
         Ok(None) => return,
         Err(error) => return drop(report.send(Err(error))),
     };
-    let guard =
-        Guard { key: held.key().clone(), token: held.token(), tenure: held.tenure(), ended: ended.clone() };
-    drop(report.send(Ok(guard)));
-    ended.cancelled().await;
+    let (key, last_writes) = (held.key().clone(), TaskTracker::new());
+    let guard = Guard { key, token: held.token(), tenure: held.tenure(), ended, last_writes };
+    drop(report.send(Ok(guard.clone())));
+    guard.ended.cancelled().await;
     let _ = tokio::time::timeout(NOTICE, stopped).await;
+    guard.last_writes.close();
+    let _ = tokio::time::timeout(LAST_WRITES, guard.last_writes.wait()).await;
     // If this fails, the place is free when its lease expires.
     let _ = held.release().await;
 }

@@ -11,8 +11,8 @@ use futures::future::BoxFuture;
 use super::selection::{KeyRange, Span};
 use super::update::{self, Write};
 use super::{counter, expiring, shared_leases, transact};
-use crate::client::coordination::singleton::Runner;
-use crate::client::coordination::{periodic, singleton};
+use crate::client::coordination::periodic::{self, Schedule};
+use crate::client::coordination::singleton::{self, Runner};
 use crate::client::streams::mirror::Mirror;
 use crate::client::txn::{Transaction, always, bytes, exists, missing, value, when};
 use crate::client::{
@@ -357,7 +357,7 @@ pub trait Kv: Client {
         Box::pin(async move { singleton::run(&store, &name, ttl, task).await })
     }
 
-    /// Runs `task` like [`Kv::singleton`], until it returns `Ok`. After an error, which is logged, it gives up its place,
+    /// Runs `task` like [`Kv::singleton`], until it returns `Ok`. After an error or a panic, which is logged, it gives up its place,
     /// and asks for the next turn after a pause of 0.1 to 10 seconds.
     ///
     /// ```no_run
@@ -398,9 +398,10 @@ pub trait Kv: Client {
     /// Runs `task` once per `interval` among all calls with this `name`, as a [single task](Kv::singleton). The first run
     /// is at once. The store keeps the schedule, so a restart neither repeats nor postpones a run.
     ///
-    /// A run counts when it has returned `Ok`. One that fails or loses its place is repeated, as by
-    /// [`Kv::singleton_until_ok`]. Missed intervals cause one run together. Another instance takes over 10 s after one has
-    /// died, and continues by its own clock.
+    /// A run counts when it has returned `Ok`, or has committed its writes by [`Fence::complete`]. A shutdown cancels a run, but
+    /// waits for the record of one that has returned. An error or a panic is logged, and the run is repeated after a pause that
+    /// doubles from 0.1 s up to the interval, which counts as 10 s at least and 5 min at most. Missed intervals cause one run
+    /// together. Another instance takes over 10 s after one has died, and continues by its own clock.
     ///
     /// # Errors
     /// It returns only with an error: those of [`Kv::singleton_until_ok`], and [`Error::Invalid`] for an interval below 1 ms.
@@ -417,7 +418,7 @@ pub trait Kv: Client {
         F: Future<Output = Result<(), E>> + Send + 'a,
     {
         let (store, name) = (self.keyspace(""), bytes(name));
-        Box::pin(async move { periodic::run(&store, &name, interval, task).await })
+        Box::pin(async move { periodic::run(&store, &name, Schedule::every(&name, interval)?, task).await })
     }
 
     /// Returns this store with the name that [`Kv::singleton_runner`] reports for its single tasks, for example the

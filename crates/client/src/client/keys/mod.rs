@@ -29,4 +29,4 @@ mod steps;
 pub(crate) mod transact;
 mod tx_keys;
 pub(crate) mod typed;
-mod update;
+pub(crate) mod update;
