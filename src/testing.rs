@@ -5,34 +5,30 @@
 //! in a directory of the caller. All ports are bound before the first member starts, so no other process can
 //! take one.
 
-use std::collections::BTreeMap;
+mod network;
+
 use std::io;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
-use tokio::time::Instant;
+use futures::future::{select_ok, try_join_all};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::{Options, Remote};
+use self::network::{BoundPorts, Pause};
+use crate::client::{Client, Consistency, Options, Remote, txn};
 use crate::config::{AuthConfig, Cluster, Config, Data};
-use crate::env::network::Tcp;
-use crate::env::{Env, Listener, Network, Stream};
+use crate::env::Env;
 use crate::error::Error;
 use crate::limits;
 use crate::node::{self, Node};
 
 /// Time for a member to start serving.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
-/// Time for a restarted member to bind its ports again.
-const REBIND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of members. Tests need three or five.
 const MEMBERS: u16 = 9;
 /// Settings that must differ between the members, or that the cluster's own calls rely on.
-const OWN_SETTINGS: [&str; 7] =
-    ["data-dir", "listen-client", "listen-peer", "memory", "name", "ordinal", "peers"];
+const OWN_SETTINGS: [&str; 6] = ["listen-client", "listen-peer", "memory", "name", "ordinal", "peers"];
 
 /// A cluster in this process. [`TestCluster::shutdown`] stops it in an orderly way; dropping it stops it at
 /// once.
@@ -61,6 +57,11 @@ struct Member {
     config: Config,
     env: Env,
     node: Option<Node>,
+    pause: Pause,
+    /// Whether it has served since its data was last deleted.
+    has_data: bool,
+    /// Whether it has served since its last start.
+    has_served: bool,
 }
 
 impl TestCluster {
@@ -75,6 +76,9 @@ impl TestCluster {
     /// Starts a cluster like [`TestCluster::start`], whose members resemble those of [`Node::builder`]: they compact their
     /// history, and record the remaining time of leases. Each gets these settings, as by [`Builder::set`](crate::Builder::set).
     ///
+    /// The data is in memory, unless the setting `data-dir` names a directory. Each member then uses the one below it that has
+    /// its name.
+    ///
     /// ```no_run
     /// # async fn test() -> Result<(), setstone::Error> {
     /// let mut cluster = setstone::testing::TestCluster::start_with(3, &[("max-txn-ops", "512")]).await?;
@@ -87,16 +91,22 @@ impl TestCluster {
     ///
     /// # Errors
     /// Those of [`TestCluster::start`]. [`Error::Start`] for an invalid setting, and for one that the cluster chooses itself:
-    /// the names, ports, peers and directories.
+    /// the names, ports and peers.
     pub async fn start_with(count: u16, settings: &[(&str, &str)]) -> Result<Self, Error> {
         if let Some((name, _)) = settings.iter().find(|(name, _)| OWN_SETTINGS.contains(name)) {
             return Err(Error::Start(format!(
                 "a test cluster chooses the setting {name:?} itself; remove it"
             )));
         }
-        let builder =
-            settings.iter().fold(Node::builder(), |builder, (name, value)| builder.set(name, *value));
-        Self::with(count, |_| Data::Memory, |config| builder.clone().config(config).into_config()).await
+        let (mut builder, mut root) = (Node::builder(), None);
+        for (name, value) in settings {
+            match *name {
+                "data-dir" => root = Some(Path::new(value)),
+                name => builder = builder.set(name, *value),
+            }
+        }
+        let data = |name: &str| root.map_or(Data::Memory, |root| Data::Directory(root.join(name)));
+        Self::with(count, data, |config| builder.clone().config(config).into_config()).await
     }
 
     /// Starts a cluster like [`TestCluster::start`], with the data on disk. Each member uses the directory
@@ -141,16 +151,16 @@ impl TestCluster {
                 ..Config::in_memory(&name)
             };
             let config = finish(config)?;
-            let env = Env { network: network.clone(), ..node::real_world(&config)? };
-            members.push(Member { config, env, node: None });
+            let pause = Pause::default();
+            let env =
+                Env { network: Arc::new(pause.apply_to(network.clone())), ..node::real_world(&config)? };
+            members.push(Member { config, env, node: None, pause, has_data: false, has_served: false });
         }
         let mut cluster = Self { members, client };
         for member in &mut cluster.members {
             member.start().await?;
         }
-        for member in &cluster.members {
-            member.ready().await?;
-        }
+        cluster.ready().await?;
         Ok(cluster)
     }
 
@@ -169,8 +179,40 @@ impl TestCluster {
         self.members.len()
     }
 
-    /// Stops a member in an orderly way, and keeps its data. Does nothing if the member is already stopped.
+    /// Waits until a member that is not paused leads with a quorum, and returns its index.
+    ///
+    /// # Errors
+    /// [`Error::NoLeader`] after 30 seconds, or at once if no such member runs.
+    pub async fn leader(&self) -> Result<usize, Error> {
+        let active = self.members.iter().enumerate().filter(|(_, member)| member.is_active());
+        let waits: Vec<_> = active
+            .map(|(index, member)| Box::pin(async move { member.leads().await.map(|()| index) }))
+            .collect();
+        if waits.is_empty() {
+            return Err(Error::NoLeader);
+        }
+        Ok(timeout(START_TIMEOUT, select_ok(waits)).await.map_err(|_| Error::NoLeader)??.0)
+    }
+
+    /// Pauses a member: it neither sends nor receives, but its connections stay open. So its peers and remote clients see a
+    /// frozen process. Its timers and the tasks of the test keep running, and its embedded client acts like that of a member
+    /// that is cut off. Does nothing if the member is stopped.
+    pub fn pause(&self, index: usize) {
+        if let Some(member) = self.members.get(index).filter(|member| member.node.is_some()) {
+            member.pause.begin();
+        }
+    }
+
+    /// Ends a [pause](TestCluster::pause). What was sent meanwhile then arrives.
+    pub fn resume(&self, index: usize) {
+        if let Some(member) = self.members.get(index) {
+            member.pause.end();
+        }
+    }
+
+    /// Stops a member in an orderly way, and keeps its data. Ends its pause first. Does nothing if the member is already stopped.
     pub async fn stop(&mut self, index: usize) {
+        self.resume(index);
         if let Some(node) = self.members.get_mut(index).and_then(|member| member.node.take()) {
             node.shutdown().await;
         }
@@ -182,6 +224,7 @@ impl TestCluster {
         if let Some(node) = self.members.get_mut(index).and_then(|member| member.node.take()) {
             node.kill().await;
         }
+        self.resume(index);
     }
 
     /// Kills a member if it runs, and deletes its data. After [`TestCluster::start_again`] its peers refill it, if a
@@ -191,9 +234,10 @@ impl TestCluster {
     /// [`Error::Invalid`] if the member does not exist. [`Error::Storage`] if its directory cannot be deleted.
     pub async fn lose_disk(&mut self, index: usize) -> Result<(), Error> {
         self.kill(index).await;
-        let Some(Member { config, env, .. }) = self.members.get_mut(index) else {
+        let Some(Member { config, env, has_data, .. }) = self.members.get_mut(index) else {
             return Err(Error::Invalid(format!("member {index} does not exist")));
         };
+        *has_data = false;
         match &config.data {
             Data::Memory => env.files = node::real_world(config)?.files,
             Data::Directory(root) => match env.files.remove_dir_all(root) {
@@ -206,8 +250,9 @@ impl TestCluster {
         Ok(())
     }
 
-    /// Restarts a stopped member with its previous addresses and data, and waits until it serves. This needs
-    /// a quorum of running members.
+    /// Restarts a stopped member with its previous addresses and data. If a majority of the members then runs with its data, or
+    /// all members run, it waits until this member serves, and those that were started before it. Otherwise it returns at once, so that the test can start
+    /// the next one.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the member does not exist or is running. Otherwise those of [`Node::start`] and
@@ -217,11 +262,19 @@ impl TestCluster {
             return Err(Error::Invalid(format!("member {index} does not exist or is running")));
         };
         member.start().await?;
-        member.ready().await
+        let active = || self.members.iter().filter(|member| member.is_active());
+        let has_quorum = 2 * active().filter(|member| member.has_data).count() > self.size();
+        if has_quorum || active().count() == self.size() { self.ready().await } else { Ok(()) }
+    }
+
+    async fn ready(&mut self) -> Result<(), Error> {
+        let starting = self.members.iter_mut().filter(|member| member.is_active() && !member.has_served);
+        try_join_all(starting.map(Member::ready)).await.map(drop)
     }
 
     /// Stops all members in an orderly way, the last one first.
     pub async fn shutdown(mut self) {
+        self.members.iter().for_each(|member| member.pause.end());
         for index in (0..self.members.len()).rev() {
             self.stop(index).await;
         }
@@ -230,57 +283,34 @@ impl TestCluster {
 
 impl Member {
     async fn start(&mut self) -> Result<(), Error> {
+        self.has_served = false;
         self.node = Some(Node::start_within(self.config.clone(), self.env.clone()).await?);
         Ok(())
     }
 
-    async fn ready(&self) -> Result<(), Error> {
-        match &self.node {
-            Some(node) => node.ready(Instant::now() + START_TIMEOUT).await,
-            None => Err(Error::Stopped),
+    fn is_active(&self) -> bool {
+        self.node.is_some() && !self.pause.lasts()
+    }
+
+    async fn ready(&mut self) -> Result<(), Error> {
+        self.node.as_ref().ok_or(Error::Stopped)?.ready(Instant::now() + START_TIMEOUT).await?;
+        (self.has_data, self.has_served) = (true, true);
+        Ok(())
+    }
+
+    /// Waits until this member leads.
+    async fn leads(&self) -> Result<(), Error> {
+        let store = self.node.as_ref().ok_or(Error::Stopped)?.client();
+        let believes = async || {
+            store.status().await.is_ok_and(|status| status.value.leader == Some(status.header.member))
+        };
+        // A member that was paused may not know yet that it is deposed. A linearizable read tells it.
+        while !(believes().await
+            && store.get(txn::get("leader"), Consistency::Linearizable).await.is_ok()
+            && believes().await)
+        {
+            sleep(limits::HEARTBEAT).await;
         }
-    }
-}
-
-/// The operating system's network, with ports that were bound in advance.
-#[derive(Debug, Default)]
-struct BoundPorts {
-    system: Tcp,
-    ports: Mutex<BTreeMap<SocketAddr, Box<dyn Listener>>>,
-}
-
-impl BoundPorts {
-    /// Binds a free port, and keeps the listener until a member binds the port by number.
-    async fn bind_free_port(&self) -> Result<SocketAddr, Error> {
-        let bind_error = |error: io::Error| Error::Start(format!("cannot bind a port on 127.0.0.1: {error}"));
-        let listener = self.system.bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.map_err(bind_error)?;
-        let address = listener.local_address().map_err(bind_error)?;
-        self.ports.lock().insert(address, listener);
-        Ok(address)
-    }
-}
-
-impl Network for BoundPorts {
-    fn connect(&self, to: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Stream>>> {
-        self.system.connect(to)
-    }
-
-    fn bind(&self, at: SocketAddr) -> BoxFuture<'_, io::Result<Box<dyn Listener>>> {
-        Box::pin(async move {
-            if let Some(listener) = self.ports.lock().remove(&at) {
-                return Ok(listener);
-            }
-            // A member that restarts. An outgoing connection of another process may use the port for a
-            // moment.
-            let deadline = Instant::now() + REBIND_TIMEOUT;
-            loop {
-                match self.system.bind(at).await {
-                    Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
-                        tokio::time::sleep(Duration::from_millis(20)).await;
-                    }
-                    result => return result,
-                }
-            }
-        })
+        Ok(())
     }
 }

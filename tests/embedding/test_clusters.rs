@@ -59,3 +59,43 @@ async fn a_killed_member_hands_nothing_over_and_a_lost_disk_is_refilled() {
         assert_eq!(cluster.lose_disk(3).await.unwrap_err().kind(), ErrorKind::Invalid);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn all_members_start_again_one_after_the_other() {
+    let mut cluster = TestCluster::start_with(3, &[]).await.unwrap();
+    cluster.client().put("k", "v").await.unwrap();
+    for loses_disk in [false, true] {
+        for member in 0..3 {
+            cluster.kill(member).await;
+        }
+        if loses_disk {
+            cluster.lose_disk(0).await.unwrap();
+        }
+        for member in 0..3 {
+            cluster.start_again(member).await.unwrap();
+        }
+        assert!((0..3).all(|member| cluster.node(member).unwrap().health().serving));
+        assert!(cluster.client().get("k").await.unwrap().is_some());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_leader_is_replaced_and_catches_up_on_its_disk() {
+    let root = tempfile::tempdir().unwrap();
+    let settings = [("data-dir", root.path().to_str().unwrap()), ("max-txn-ops", "1")];
+    let cluster = TestCluster::start_with(3, &settings).await.unwrap();
+    assert!(root.path().join("member-2").is_dir());
+    let old = cluster.leader().await.unwrap();
+    cluster.pause(old);
+    let new = cluster.node(cluster.leader().await.unwrap()).unwrap().client();
+    within(PATIENCE, "a write", async || new.put("k", "v").await.ok()).await;
+    let refused = new.transact(async |tx| ["a", "b"].iter().try_for_each(|key| tx.put_json(key, &0))).await;
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Invalid);
+
+    let paused = cluster.node(old).unwrap().client();
+    let own = client::Client::get(&paused, client::txn::get("k"), Consistency::Serializable).await;
+    assert_eq!(own.unwrap().value.count, 0);
+    cluster.resume(old);
+    within(PATIENCE, "the catch-up", async || paused.get("k").await.ok().flatten()).await;
+    cluster.shutdown().await;
+}
