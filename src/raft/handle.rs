@@ -18,6 +18,7 @@ use tokio_util::task::TaskTracker;
 use super::adapters::stop_switch::StopSwitch;
 use super::fitness::{KnownLeader, StepDown};
 use super::lease_timers::lease_book::{LeaseBook, Tenure};
+use super::lease_timers::lease_queue::CheckpointRequest;
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::machine::Machine;
 use super::messages::boots::{Boots, Sender, WrongMessage};
@@ -146,6 +147,8 @@ pub(super) struct Inner {
     pub(super) answered_early: AtomicU64,
     /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
     pub(super) lease_book: Arc<parking_lot::Mutex<Option<(Tenure, LeaseBook)>>>,
+    /// The way to the keeper of the leases, if it writes checkpoints.
+    pub(super) lease_checkpoints: std::sync::OnceLock<mpsc::Sender<CheckpointRequest>>,
     pub(super) followers: Followers,
     pub(super) random: Arc<dyn Random>,
     pub(super) clock: Arc<dyn Clock>,

@@ -220,6 +220,7 @@ impl Consensus {
             step_downs,
             answered_early: 0.into(),
             lease_book: Arc::default(),
+            lease_checkpoints: std::sync::OnceLock::new(),
             followers: Followers::default(),
             random: parts.random,
             clock: parts.clock,

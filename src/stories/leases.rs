@@ -355,6 +355,51 @@ async fn what_is_written_down_outlasts_a_restart_and_a_renewal_takes_it_back() {
     cluster.shutdown().await;
 }
 
+async fn with_checkpoints(size: u16) -> Cluster {
+    Cluster::with(size, |config| config.tuning.lease_checkpoint = Some(crate::limits::LEASE_CHECKPOINT)).await
+}
+
+#[apply(story!)]
+async fn an_orderly_stop_of_the_leader_neither_prolongs_nor_shortens_a_lease() {
+    for size in [3, 1] {
+        let mut cluster = with_checkpoints(size).await;
+        let (client, left, renewed) = (cluster.client(), 100, 101);
+        for lease in [left, renewed] {
+            client.grant(lease, 30).await.unwrap();
+        }
+        client.put(put("left", left)).await.unwrap();
+        let begin = Instant::now();
+        advance(Duration::from_secs(27)).await;
+        let leader = cluster.leader().await;
+        let restart = async {
+            cluster.stop(leader).await;
+            cluster.start_again(leader).await;
+        };
+        // The renewal competes with the checkpoint.
+        tokio::join!(restart, client.keep_alive(renewed)).1.unwrap();
+        let life = client.time_to_live(renewed, false).await.unwrap().value.ttl;
+        assert!(life >= 28, "{life}");
+        until("the end of the key", async || (count(&client, "left").await == 0).then_some(())).await;
+        assert_took(begin, Duration::from_secs(30).saturating_sub(MOMENT)..=Duration::from_secs(32));
+        cluster.shutdown().await;
+    }
+}
+
+#[apply(story!)]
+async fn a_checkpoint_that_cannot_commit_delays_a_hand_over_by_its_limit() {
+    let cluster = with_checkpoints(3).await;
+    cluster.client().grant(100, 30).await.unwrap();
+    let leader = cluster.leader().await;
+    cluster.others(leader).into_iter().for_each(|follower| cluster.stall_log(follower));
+    let (gate, begin) = (cluster.node(leader).gate(), Instant::now());
+    assert!(!gate.consensus().unwrap().hand_over(begin + Duration::from_secs(3), |_| false).await);
+    let limit = crate::limits::HANDOVER_CHECKPOINT;
+    assert_took(begin, limit..=limit + MOMENT);
+    cluster.resume_disks();
+    assert_eq!(cluster.client().keep_alive(100).await.unwrap().value, 30);
+    cluster.shutdown().await;
+}
+
 #[apply(story!)]
 async fn hostile_requests_are_refused_and_change_nothing() {
     let cluster = Cluster::start(1).await;

@@ -374,6 +374,8 @@ pub const LEVEL_DELAY: Duration = Duration::from_mins(10);
 /// Time for a stopping leader to transfer leadership: several attempts of one election timeout each. On slow ground the
 /// election may end later, and does not need the old leader.
 pub const HANDOVER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Part of [`HANDOVER_TIMEOUT`] in which the leader records the remaining time of leases. Their renewals wait meanwhile.
+pub const HANDOVER_CHECKPOINT: Duration = Duration::from_millis(200);
 /// Interval of the checkpoints of leases, where they are on without a setting. It is etcd's.
 pub const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);
 

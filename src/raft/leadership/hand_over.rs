@@ -3,6 +3,8 @@
 //! When openraft's leader asks a voter to take over, it stops its heartbeats and refuses writes until the
 //! next election. So this member asks only a voter that answers and has nearly every entry. If that voter
 //! refuses, it asks the next one at once.
+//!
+//! Before that, it records the remaining time of the leases. Its successor would otherwise continue from an older checkpoint.
 
 use std::collections::BTreeSet;
 
@@ -24,6 +26,9 @@ impl Consensus {
     ///
     /// Only the judge and the stop call this. All other parts ask the judge, with `step_down`.
     pub async fn hand_over(&self, deadline: Instant, may: impl Fn(NodeId) -> bool) -> bool {
+        if self.is_leader() && self.can_commit() {
+            self.checkpoint_leases(deadline.min(Instant::now() + limits::HANDOVER_CHECKPOINT)).await;
+        }
         let (mut refused, mut has_asked) = (BTreeSet::new(), false);
         let mut refusals = self.inner.peer_state.refusals.subscribe();
         while self.is_leader() {
@@ -57,6 +62,12 @@ impl Consensus {
             }
         }
         true
+    }
+
+    /// Returns false if this leader is known to commit slowly or not at all. Its hand-over must not wait for a write.
+    fn can_commit(&self) -> bool {
+        let is_stalled = self.inner.findings.borrow().is_stalled;
+        !is_stalled && self.sick_disk().is_none() && !self.is_quarantined() && !self.machine().is_corrupt()
     }
 
     /// Returns the most caught-up voter among those that `may` accepts, that answer, and that lack few

@@ -1,5 +1,8 @@
 //! Questions about leases that wait for the keeper on the leader (`lease_keeper`).
 
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
 use crate::error::Error;
 use crate::mvcc::command::{Lifetime, Outcome, Reply};
 use crate::raft::entry_times::WriteTimes;
@@ -38,6 +41,14 @@ impl PendingQuestion {
     pub(crate) fn refuse(self, error: Error) {
         self.reply.answer(Err(error));
     }
+}
+
+/// Asks the keeper to record the remaining time of all leases, before a hand-over.
+pub(in crate::raft) struct CheckpointRequest {
+    /// Time after which the keeper proposes no further entry for it.
+    pub(in crate::raft) deadline: Instant,
+    /// Dropped when the keeper is done.
+    pub(in crate::raft) _done: oneshot::Sender<()>,
 }
 
 /// Proof that this member led at some moment.

@@ -22,6 +22,7 @@ use crate::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::raft::adapters::state_machine::wait_applied;
 use crate::raft::callers::CallerKind;
 use crate::raft::handle::{Consensus, full_or_closed};
+use crate::raft::lease_timers::lease_queue::CheckpointRequest;
 pub(crate) use crate::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
 use crate::raft::peers::leader::{led_term, wait_for_leader};
 use crate::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
@@ -186,6 +187,18 @@ impl Consensus {
     /// Whether this member believes that it leads `term`.
     pub(crate) fn leads(&self, term: u64) -> bool {
         led_term(self.raft(), self.inner.mine.node) == Some(term)
+    }
+
+    /// Lets the keeper record the remaining time of all leases, if it writes checkpoints. Waits for that until the deadline.
+    pub(in crate::raft) async fn checkpoint_leases(&self, deadline: Instant) {
+        let Some(keeper) = self.inner.lease_checkpoints.get() else { return };
+        if self.machine().follows() || self.machine().with_state(|state| state.leases().is_empty()) {
+            return;
+        }
+        let (done, ended) = oneshot::channel();
+        if keeper.try_send(CheckpointRequest { deadline, _done: done }).is_ok() {
+            let _ = tokio::time::timeout_at(deadline, ended).await;
+        }
     }
 
     /// Proposes a decision of the keeper.

@@ -27,7 +27,7 @@ use crate::mvcc::command::{Lifetime, Refusal};
 use crate::mvcc::lease::{Granted, LeaseCommand, Leases};
 use crate::raft::handle::Consensus;
 use crate::raft::lease_timers::lease_book::{Answer, LeaseBook, Tenure};
-use crate::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
+use crate::raft::lease_timers::lease_queue::{CheckpointRequest, Lead, PendingQuestion};
 use crate::raft::store::LeaseQuestion;
 use crate::supervisor::Task;
 
@@ -51,7 +51,12 @@ pub(in crate::raft) fn start(
     let book = Arc::clone(&consensus.inner.lease_book);
     let keeper = Keeper { consensus: consensus.clone(), book, checkpoint: tuning.lease_checkpoint };
     consensus.spawn(Task::LeaseRenewals, keeper.clone().answer(questions));
-    consensus.spawn(Task::LeaseExpiry, keeper.lead());
+    // One hand-over runs at a time, beside that of a stop.
+    let (ask, requests) = mpsc::channel(2);
+    if keeper.checkpoint.is_some() {
+        consensus.inner.lease_checkpoints.get_or_init(|| ask);
+    }
+    consensus.spawn(Task::LeaseExpiry, keeper.lead(requests));
 }
 
 /// Returns the time until the next checkpoint of a leader that has led for `led`. It doubles up to `interval`, so that
@@ -133,7 +138,7 @@ impl Keeper {
     }
 
     /// Keeps the leases whenever this member leads.
-    async fn lead(self) {
+    async fn lead(self, mut requests: mpsc::Receiver<CheckpointRequest>) {
         while self.consensus.wait_until_leader().await {
             let confirmed = self.consensus.confirm_lead().await;
             let Some(lead) = confirmed.ok().filter(|lead| self.consensus.leads(lead.term)) else {
@@ -143,16 +148,17 @@ impl Keeper {
             };
             self.begin(lead);
             tokio::select! {
-                () = self.keep(lead.term) => {}
+                () = self.keep(lead.term, &mut requests) => {}
                 () = self.consensus.wait_until_deposed(lead.term) => {}
             }
             *workers::lock(&self.book) = None;
         }
     }
 
-    /// Ends expired leases, as long as the timers are those of `term`.
-    async fn keep(&self, term: u64) {
-        let (began, mut warned) = (Instant::now(), None);
+    /// Ends expired leases and writes checkpoints, as long as the timers are those of `term`. Two checkpoints must not
+    /// overlap: the end of one would allow a renewal that the other then overwrites.
+    async fn keep(&self, term: u64, requests: &mut mpsc::Receiver<CheckpointRequest>) {
+        let (began, mut warned, mut request) = (Instant::now(), None, None);
         let mut next_checkpoint =
             self.checkpoint.map(|interval| began + checkpoint_step(Duration::ZERO, interval));
         loop {
@@ -161,6 +167,11 @@ impl Keeper {
                 continue;
             }
             self.check_able(term).await;
+            let asked = request.take().or_else(|| requests.try_recv().ok());
+            if let Some(asked) = asked.filter(|asked| Instant::now() < asked.deadline) {
+                self.write_checkpoint(term, Duration::ZERO, Some(asked.deadline)).await;
+                continue;
+            }
             self.warn_of_many(&mut warned);
             let look = |book: &mut LeaseBook, leases: &Leases, now: Instant| {
                 book.learn(leases, now);
@@ -177,7 +188,7 @@ impl Keeper {
                 && at <= now
             {
                 let step = checkpoint_step(began.elapsed(), interval);
-                self.write_checkpoint(term, step).await;
+                self.write_checkpoint(term, step, None).await;
                 next_checkpoint = Some(Instant::now() + step);
                 continue;
             }
@@ -187,6 +198,7 @@ impl Keeper {
                 // The next lease expires, or a check or a checkpoint is due.
                 () = tokio::time::sleep_until(until) => {}
                 () = self.consensus.machine().wait_leases_granted() => {}
+                Some(asked) = requests.recv() => request = Some(asked),
             }
         }
     }
@@ -224,13 +236,14 @@ impl Keeper {
         let _ = self.with(term, |book, leases, now| book.reschedule(&due, leases, now + pause));
     }
 
-    /// Records the remaining time of long leases in the log.
-    async fn write_checkpoint(&self, term: u64, interval: Duration) {
+    /// Records the remaining time of the leases that are longer than `interval` in the log, until the deadline.
+    async fn write_checkpoint(&self, term: u64, interval: Duration, deadline: Option<Instant>) {
         let Some(left) = self.with(term, |book, leases, now| book.begin_checkpoint(leases, interval, now))
         else {
             return;
         };
-        for remaining in left.chunks(limits::EXPIRE_LEASES) {
+        let is_in_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
+        for remaining in left.chunks(limits::EXPIRE_LEASES).take_while(|_| is_in_time()) {
             let command = LeaseCommand::Checkpoint { term, remaining: remaining.to_vec() };
             if let Err(error) = self.consensus.commit_leases(command).await {
                 tracing::debug!(%error, "the remaining time of leases could not be recorded");

@@ -82,8 +82,9 @@ pub trait Kv: Client {
 
     /// Writes a key that the cluster deletes after `ttl`, unless it is written again. Returns the revision of the write.
     ///
-    /// `ttl` is rounded up to seconds; the cluster may raise it, and starts it again when its leader changes, unless it has
-    /// the setting `lease-checkpoint`, as an embedded member does.
+    /// `ttl` is rounded up to seconds; the cluster may raise it, and starts it again when its leader changes. With the
+    /// setting `lease-checkpoint`, which an embedded member has, an orderly change adds about a second, and a crash at most
+    /// that interval.
     ///
     /// Each call grants a lease for this key alone, and revokes the lease of the call that it replaces. It revokes no other
     /// lease. The old lease stays until it expires if another call deletes or overwrites the key, or if the caller may not
