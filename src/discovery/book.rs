@@ -515,7 +515,7 @@ impl AddressBook {
             // The peer rejects a certificate only after the handshake, so a successful connection proves
             // nothing.
             let refuses = says_certificate_is_refused(&text);
-            let what = if refuses { "it does not take the certificate of this pod: " } else { "" };
+            let what = if refuses { "it does not take the certificate of this member: " } else { "" };
             format!("{peer} at {address}: {what}{text}")
         });
         self.with(peer, |entry| {

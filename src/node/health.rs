@@ -254,7 +254,7 @@ impl Health {
             .evaluate()
             .clauses
             .iter()
-            .filter(|clause| !clause.holds)
+            .filter(|clause| !clause.holds && clause.name != ready::NEXT_POD_NEEDED)
             .map(|clause| format!("{}: {}", clause.name, clause.detail))
             .collect();
         format!("{start}; {}", failing.join("; "))

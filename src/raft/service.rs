@@ -94,7 +94,7 @@ impl Service {
         let consensus = self.consensus()?;
         let from = NodeId(envelope.map_or(0, |envelope| envelope.from));
         if !speaker.speaks_for(from.ordinal()) {
-            return Err(Status::permission_denied(format!("the certificate is not that of {from}'s pod")));
+            return Err(Status::permission_denied(format!("the certificate is not that of member {from}")));
         }
         consensus.admit(envelope).map_err(|why| wire::refusal(&why, consensus.id()))?;
         contacts::note(from.0);

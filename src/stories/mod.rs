@@ -11,6 +11,7 @@ mod deadlines;
 mod disks;
 mod failover;
 mod founding;
+mod growth;
 mod handles;
 mod hung_disks;
 mod intervals;

@@ -310,7 +310,7 @@ async fn disks_of_another_cluster_and_of_another_ordinal() {
         (0..3).map(|index| cluster.node(index).unwrap().addresses().peer.unwrap().to_string()).collect();
     cluster.stop(2).await;
     for (volume, words) in [
-        (theirs.join("member-2"), ["all pods that answer are of", "cluster"]),
+        (theirs.join("member-2"), ["all members that answer are of", "cluster"]),
         (theirs.join("member-1"), ["ordinal 1", "ordinal 2"]),
     ] {
         let before = kept(&volume);

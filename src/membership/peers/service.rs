@@ -156,7 +156,7 @@ impl MembershipService {
 fn speaks_for(speaker: &Speaker, ordinal: u32) -> Result<(), Status> {
     match Ordinal::try_from(ordinal) {
         Ok(ordinal) if !speaker.speaks_for(ordinal) => {
-            Err(Status::permission_denied(format!("the certificate is not that of ordinal {ordinal}'s pod")))
+            Err(Status::permission_denied(format!("the certificate is not that of ordinal {ordinal}")))
         }
         _ => Ok(()),
     }

@@ -64,6 +64,9 @@ pub struct Readiness {
     pub clauses: Vec<Clause>,
 }
 
+/// Name of the clause that only concerns Kubernetes. It is no reason why a member does not serve.
+pub(crate) const NEXT_POD_NEEDED: &str = "next pod needed";
+
 /// Returns whether the pod is live, ready and serving.
 pub fn readiness(look: &Look) -> Readiness {
     let mut clauses = Vec::new();
@@ -80,7 +83,7 @@ pub fn readiness(look: &Look) -> Readiness {
     let staying = clause(
         "not draining",
         !look.draining,
-        if look.draining { "the pod was told to stop" } else { "the pod was not told to stop" }.into(),
+        if look.draining { "the member was told to stop" } else { "the member was not told to stop" }.into(),
     );
     if look.loading {
         clause("disk open", false, "the log is being read, and the state opened or rebuilt".into());
@@ -96,7 +99,7 @@ pub fn readiness(look: &Look) -> Readiness {
         },
     );
     if !led {
-        let ready = staying & clause("next pod needed", may_need_next(look), next_detail(look));
+        let ready = staying & clause(NEXT_POD_NEEDED, may_need_next(look), next_detail(look));
         return Readiness { live, ready, serving: false, clauses };
     }
     if look.retired && !look.is_member {

@@ -74,7 +74,7 @@ pub(in crate::membership) fn may_recover(
         return Err(format!("the disk is {}", disk.what));
     }
     if disk.holds_unknown() {
-        return Err("the log of this disk cannot be read: recover on another pod".into());
+        return Err("the log of this disk cannot be read: recover on another member".into());
     }
     let lineage = Lineage { cluster: disk.cluster, supersedes: disk.supersedes.clone() };
     if let Some((name, other)) = foreign_pod(&lineage, answers) {

@@ -42,7 +42,7 @@ pub(super) fn reason_to_hold(disk: &Disk, answers: &Answers, facts: &Facts) -> O
         return None;
     }
     Some(format!(
-        "an answer from the other pods of the first install, because this disk is the only voter it knows: ordinals {} (at most 60 s \
+        "an answer from the other expected members, because this disk is the only voter it knows: ordinals {} (at most 60 s \
          from when one of them was found absent)",
         list(&silent)
     ))

@@ -21,7 +21,7 @@ use crate::membership::values::facts::{Desired, Facts};
 pub fn decide(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
     if disk.has_identity() && disk.ordinal != facts.ordinal {
         let reason = format!(
-            "the disk belongs to ordinal {} (node {} of cluster {}), and this pod is {} with ordinal {}: are two volumes \
+            "the disk belongs to ordinal {} (node {} of cluster {}), and this member is {} with ordinal {}: are two volumes \
              swapped?",
             disk.ordinal, disk.node_id, disk.cluster, facts.name, facts.ordinal
         );
@@ -146,7 +146,7 @@ fn foreign_clusters(disk: &Disk, answers: &Answers) -> Option<String> {
     let names: Vec<_> = others.iter().map(ToString::to_string).collect();
     (!others.is_empty()).then(|| {
         format!(
-            "the disk is of cluster {}, and all pods that answer are of {}",
+            "the disk is of cluster {}, and all members that answer are of {}",
             disk.cluster,
             names.join(", ")
         )

@@ -75,8 +75,8 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
             false,
         ),
         Service::NotUsed | Service::Listed => wait(
-            "every pod to have its own ordinal: two pods answer with the same one".into(),
-            Some("stop the pod that does not belong to this set"),
+            "every member to have its own ordinal: two answer with the same one".into(),
+            Some("stop the member that does not belong to this cluster"),
             false,
         ),
     }

@@ -95,7 +95,7 @@ impl Attempt {
             .await
             .take(local, own.clone())
             .await
-            .map_err(|refusal| format!("this pod: {refusal}"))?;
+            .map_err(|refusal| format!("this member: {refusal}"))?;
         Ok((own, levels.into_iter().fold(Level::NEWEST, Level::min)))
     }
 

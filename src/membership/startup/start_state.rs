@@ -99,7 +99,7 @@ pub(in crate::membership) fn describe(step: &Step, action: &Action, own: u16) ->
             ("stopping: the bootstrap that this disk was prepared for was abandoned; restarting".into(), None)
         }
         Action::Bootstrap { coordinator, .. } if *coordinator == own => {
-            ("founding a cluster with all expected pods".into(), None)
+            ("founding a cluster with all expected members".into(), None)
         }
         Action::Bootstrap { coordinator, .. } => {
             (format!("waiting for ordinal {coordinator}, the lowest, to found the cluster"), None)

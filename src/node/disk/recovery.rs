@@ -127,7 +127,7 @@ impl LocalDisk {
                     // Every further start would fail in the same way.
                     self.discard_request(&reason);
                     let text = format!(
-                        "this disk is too damaged for a recovery: {reason}. Stop this pod, and recover on another \
+                        "this disk is too damaged for a recovery: {reason}. Stop this member, and recover on another \
                          one with --gone"
                     );
                     self.note_stop(&text)?;

@@ -261,7 +261,7 @@ fn stranger(run: &mut Run, new: &Certificates, namespace: &str) -> Step {
             world.kubectl.run(&["patch", "statefulset", "setstone", "--type=strategic", "-p", &patch])?;
             world
                 .until_pod(2, "is another pod and runs", LONG, |pod| pod.uid != before.uid && pod.running)?;
-            let said = || says(world, 2, &["setstone-0", "does not take the certificate of this pod"]);
+            let said = || says(world, 2, &["setstone-0", "does not take the certificate of this member"]);
             why = world.until("it says why", LONG, said)?;
             let took = begin.elapsed();
             world.until("the others say why", LONG, || says(world, 0, &["setstone-2", "UnknownIssuer"]))?;

@@ -132,7 +132,7 @@ async fn a_pod_speaks_for_itself_only() {
     };
     let refused = vote(id(2)).await;
     assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
-    assert!(refused.message().contains(&format!("not that of {}'s pod", id(2))), "{refused}");
+    assert!(refused.message().contains(&format!("not that of member {}", id(2))), "{refused}");
     let of_itself = vote(id(1)).await;
     assert_ne!(
         of_itself.code(),
