@@ -1,7 +1,10 @@
 //! Typed values, views and streams; kinds of errors.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
+use setstone::client::toolkit::Ranges as _;
 use setstone::client::{Change, Client, Compact, Consistency, Keyspace, Kv, Range, Refusal, View, txn};
 use setstone::{Error, ErrorKind, Node};
 
@@ -57,6 +60,56 @@ async fn typed_values_are_watched_and_deleted() {
             Some(Ok(Change::Delete { key: "n/1".into(), revision: revision + 1 }))
         );
     }
+}
+
+#[tokio::test]
+async fn typed_values_expire_are_swapped_by_value_and_keep_their_revisions() {
+    let map = |a, b| BTreeMap::from([("a".to_owned(), a), ("b".to_owned(), b)]);
+    for (_node, store) in kinds_of_stores().await {
+        let (typed, hour) = (store.typed::<BTreeMap<String, u8>>(), Duration::from_hours(1));
+        assert_eq!(typed.compare_and_swap("k/1", &map(1, 2), &map(3, 4)).await, Ok(false));
+        assert_eq!(
+            (typed.create("k/1", &map(1, 2)).await, typed.create("k/1", &map(0, 0)).await),
+            (Ok(true), Ok(false))
+        );
+        let revision = typed.put_with_ttl("k/2", &map(1, 2), hour).await.unwrap();
+        let entry = typed.entry("k/2").await.unwrap().unwrap();
+        assert_eq!((&entry.value, entry.mod_revision, entry.version), (&map(1, 2), revision, 1));
+        typed.put_with_shared_ttl("k/3", &map(1, 2), 16 * hour).await.unwrap();
+        typed.put_with_lease("k/4", &map(1, 2), entry.lease).await.unwrap();
+
+        store.put_with_lease("k/2", r#"{ "b": 2, "a": 1 }"#, entry.lease).await.unwrap();
+        assert_eq!(typed.compare_and_swap("k/2", &map(2, 1), &map(0, 0)).await, Ok(false));
+        assert_eq!(typed.compare_and_swap("k/2", &entry.value, &map(3, 4)).await, Ok(true));
+        let mut found = Vec::new();
+        for entry in typed.entries("k/").await.unwrap() {
+            let granted = store.time_to_live(entry.lease, false).await.unwrap().value.granted;
+            found.push((entry.value["a"], entry.version, granted / 3_600));
+        }
+        assert_eq!(found, [(1, 1, 0), (3, 3, 1), (1, 1, 17), (1, 1, 1)]);
+        assert_eq!((typed.delete_range(.."k/2").await, typed.delete_prefix("k/").await), (Ok(1), Ok(3)));
+        assert_eq!(store.typed().create("odd", &f32::NAN).await.unwrap_err().kind(), ErrorKind::Invalid);
+    }
+}
+
+#[tokio::test]
+async fn local_reads_need_no_quorum() {
+    let mut cluster = setstone::testing::TestCluster::start(2).await.unwrap();
+    let store = cluster.node(0).unwrap().client().keyspace("shop/");
+    store.put("n", "7").await.unwrap();
+    cluster.kill(1).await;
+    let (local, typed) = (store.local(), store.typed::<u8>().local());
+    let pairs = Vec::from_iter(local.get("n").await.unwrap());
+    assert_eq!(
+        (pairs.len(), local.get_prefix("").await, local.range(..).await),
+        (1, Ok(pairs.clone()), Ok(pairs))
+    );
+    let all = Ok(vec![("n".into(), 7)]);
+    assert_eq!(
+        (typed.get("n").await, typed.get_prefix("").await, typed.range(..).await),
+        (Ok(Some(7)), all.clone(), all)
+    );
+    assert_eq!(typed.entries("").await.unwrap().pop(), typed.entry("n").await.unwrap());
 }
 
 async fn compact(store: &Keyspace) {

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 
+use super::reads::{self, LocalReads};
 use super::selection::{KeyRange, Span};
 use super::update::{self, Write};
 use super::{counter, expiring, shared_leases, transact};
@@ -24,8 +25,8 @@ use crate::mvcc::command::{DeleteRange, Outcome, Put, Range};
 
 /// Short forms of the common calls of [`Client`]. Every client implements them.
 ///
-/// Keys and values can be any bytes: `&str`, `String`, `&[u8]`, `Vec<u8>` or [`Bytes`]. They are copied. All
-/// reads are linearizable. Errors are those of [`Client`].
+/// Keys and values can be any bytes: `&str`, `String`, `&[u8]`, `Vec<u8>` or [`Bytes`]. They are copied. Reads
+/// are linearizable, except those of [`local`](Kv::local). Errors are those of [`Client`].
 ///
 /// | Need | Call |
 /// |---|---|
@@ -36,7 +37,7 @@ use crate::mvcc::command::{DeleteRange, Outcome, Put, Range};
 /// | the revision of any write | [`with_revision`](Kv::with_revision) |
 /// | a counter | [`increment`](Kv::increment); for a window, [`increment_with_ttl`](Kv::increment_with_ttl) |
 /// | changes as they happen | [`watch`](Kv::watch), [`watch_prefix`](Kv::watch_prefix); after the present values, [`mirror`](Kv::mirror) |
-/// | reads from memory | [`Typed::view`] |
+/// | fast reads that may be out of date | [`local`](Kv::local), [`Typed::local`]; from memory, [`Typed::view`] |
 /// | a task that runs on one instance at a time | [`singleton_until_ok`](Kv::singleton_until_ok), [`singleton`](Kv::singleton); where it runs, [`singleton_runner`](Kv::singleton_runner) |
 /// | a task that runs once per interval | [`singleton_every`](Kv::singleton_every) |
 /// | a key that expires | [`put_with_ttl`](Kv::put_with_ttl); for many keys, [`put_with_shared_ttl`](Kv::put_with_shared_ttl) |
@@ -450,9 +451,14 @@ pub trait Kv: Client {
 
     /// Reads a key. Returns `None` if it does not exist.
     fn get(&self, key: impl AsRef<[u8]>) -> Short<'_, Option<KeyValue>> {
-        let range = Range { key: bytes(key), ..Range::default() };
-        let found = Client::get(self, range, Consistency::Linearizable);
-        Box::pin(found.map_ok(|answer| answer.value.kvs.into_iter().next()))
+        reads::pair(self, key.as_ref(), Consistency::Linearizable)
+    }
+
+    /// Returns reads that the member answers by itself, as in `store.local().get(key)`. They can be out of date. An embedded
+    /// member answers most of them on the caller's thread.
+    #[doc(alias = "serializable", alias = "stale")]
+    fn local(&self) -> LocalReads<'_, Self> {
+        LocalReads(self)
     }
 
     /// Reads all keys that start with `prefix`, in key order. An empty prefix selects every key.

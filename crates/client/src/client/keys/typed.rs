@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::exact_json;
-use crate::client::{Client, KeyValue};
+use crate::client::{Client, Consistency, KeyValue};
 use crate::error::Error;
 
 /// Cause of a failed conversion.
@@ -43,6 +43,31 @@ impl Format for Json {
     }
 }
 
+/// A decoded value, with the other fields of its [`KeyValue`]. [`Typed::entry`] returns one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Entry<T> {
+    /// The key.
+    pub key: Bytes,
+    /// Its value.
+    pub value: T,
+    /// Revision at which the key was created.
+    pub create_revision: i64,
+    /// Revision of its last write. It serves as an entity tag, and in the condition [`modified`](crate::client::txn::modified).
+    pub mod_revision: i64,
+    /// Number of its writes since it was created.
+    pub version: i64,
+    /// ID of its lease, or 0.
+    pub lease: i64,
+}
+
+impl<T: DeserializeOwned> Entry<T> {
+    pub(crate) fn decode<F: Format>(pair: KeyValue) -> Result<Self, Error> {
+        let KeyValue { key, value, create_revision, mod_revision, version, lease } = pair;
+        Ok(Self { value: decode::<T, F>(&key, &value)?, key, create_revision, mod_revision, version, lease })
+    }
+}
+
 /// A store whose values have the type `T`. [`Kv::typed`](crate::client::Kv::typed) returns one.
 ///
 /// If a value cannot be converted, a call fails with [`Error::Invalid`], which names the key.
@@ -72,6 +97,7 @@ impl Format for Json {
 /// ```
 pub struct Typed<'a, C: ?Sized, T, F = Json> {
     pub(crate) store: &'a C,
+    pub(crate) consistency: Consistency,
     kind: PhantomData<fn(T, F) -> T>,
 }
 
@@ -89,12 +115,19 @@ where
 {
     /// Returns `store` with values of the type `T`.
     pub fn new(store: &'a C) -> Self {
-        Self { store, kind: PhantomData }
+        Self { store, consistency: Consistency::Linearizable, kind: PhantomData }
     }
 
     /// Uses another format.
     pub fn format<G: Format>(self) -> Typed<'a, C, T, G> {
-        Typed::new(self.store)
+        Typed { consistency: self.consistency, ..Typed::new(self.store) }
+    }
+
+    /// Returns the same values, of which the member answers reads and lists by itself, like
+    /// [`Kv::local`](crate::client::Kv::local). Calls that write, such as [`Typed::update`], still see the newest value.
+    #[must_use]
+    pub fn local(&self) -> Self {
+        Self { consistency: Consistency::Serializable, ..*self }
     }
 
     /// Converts the value of a pair, for example of a watched event.

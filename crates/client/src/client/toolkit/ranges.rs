@@ -9,14 +9,14 @@ use serde::de::DeserializeOwned;
 use crate::client::keys::selection::{KeyRange, Selection, Span};
 use crate::client::keys::{reads, typed};
 use crate::client::txn::bytes;
-use crate::client::{Client, Consistency, Format, Json, KeyValue, Short, Tx, Typed};
+use crate::client::{Client, Consistency, Entry, Format, Json, KeyValue, LocalReads, Short, Tx, Typed};
 use crate::error::Error;
 
 /// Reads ranges of keys, in key order.
 ///
 /// | Receiver | Items |
 /// |---|---|
-/// | a store | [`KeyValue`] |
+/// | a store, or its [`LocalReads`] | [`KeyValue`] |
 /// | a [`Typed`] store | key and decoded value; with [`Scan::results`], a result for each key |
 /// | a transaction ([`Tx`]) | key and bytes; [`Scan::json`] decodes them |
 ///
@@ -149,13 +149,23 @@ impl<'a, T: 'a> IntoFuture for Scan<'a, T> {
     }
 }
 
+fn scan<C: Client + ?Sized>(store: &C, keys: KeyRange, consistency: Consistency) -> Scan<'_, KeyValue> {
+    Scan::new(keys, move |selection| Box::pin(reads::select(store, selection, consistency)))
+}
+
 impl<C: Client + ?Sized> Ranges for C {
     type Item = KeyValue;
 
     fn range(&self, keys: impl Into<KeyRange>) -> Scan<'_, KeyValue> {
-        Scan::new(keys.into(), move |selection| {
-            Box::pin(reads::select(self, selection, Consistency::Linearizable))
-        })
+        scan(self, keys.into(), Consistency::Linearizable)
+    }
+}
+
+impl<C: Client + ?Sized> Ranges for LocalReads<'_, C> {
+    type Item = KeyValue;
+
+    fn range(&self, keys: impl Into<KeyRange>) -> Scan<'_, KeyValue> {
+        scan(self.0, keys.into(), Consistency::Serializable)
     }
 }
 
@@ -163,10 +173,18 @@ impl<C: Client + ?Sized, T: DeserializeOwned + 'static, F: Format> Ranges for Ty
     type Item = (Bytes, T);
 
     fn range(&self, keys: impl Into<KeyRange>) -> Scan<'_, (Bytes, T)> {
-        self.store
-            .range(keys)
-            .typed()
-            .convert(|pair| pair.and_then(|pair| decoded::<T, F>(pair.key, &pair.value)))
+        let pairs = scan(self.store, keys.into(), self.consistency).typed();
+        pairs.convert(|pair| pair.and_then(|pair| decoded::<T, F>(pair.key, &pair.value)))
+    }
+}
+
+impl<'a, C: Client + ?Sized, T: DeserializeOwned + 'static, F: Format> Typed<'a, C, T, F> {
+    /// Returns the read of the keys that start with `prefix`, each with its revisions and its lease.
+    pub fn entries(&self, prefix: impl AsRef<[u8]>) -> Scan<'a, Entry<T>> {
+        let pairs = scan(self.store, KeyRange(Span::of_prefix(prefix.as_ref())), self.consistency).typed();
+        pairs.convert(|pair| {
+            pair.and_then(|pair| Entry::decode::<F>(pair.clone()).map_err(|error| (pair.key, error)))
+        })
     }
 }
 
