@@ -3,6 +3,7 @@
 mod dates;
 mod faulty;
 mod room;
+mod work;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

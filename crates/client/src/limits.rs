@@ -66,6 +66,8 @@ pub(crate) const QUEUE_CLAIMS_WAIT: Duration = Duration::from_millis(100);
 pub(crate) const QUEUE_IDLE_WAIT: Duration = Duration::from_mins(1);
 /// Time that a caller has to take a claimed job. After that its call counts as not polled, and the job goes to others.
 pub(crate) const QUEUE_HANDOVER: Duration = Duration::from_millis(250);
+/// Time that the handlers of a queue have to finish when their member shuts down. The stop waits 3 s, and a release needs the rest.
+pub(crate) const QUEUE_DRAIN: Duration = Duration::from_secs(2);
 /// Time before a worker watches the store for the loss of its job. The watch would nearly double the cost of a short job.
 pub(crate) const QUEUE_UNWATCHED: Duration = Duration::from_millis(250);
 /// Default delay after the second failure of a job, and the maximum. That bounds how late a job is after an outage.

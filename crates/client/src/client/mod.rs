@@ -68,6 +68,7 @@ pub use connection::credentials::Credentials;
 pub use connection::endpoint::{Endpoint, EndpointError};
 pub use connection::{Connection, Dial, KeepAlives, Options};
 pub use coordination::election::{Leaders, Leadership};
+pub use coordination::failures::TaskError;
 pub use coordination::lease::KeptLease;
 pub use coordination::lock::Lock;
 pub use coordination::singleton::Fence;

@@ -6,6 +6,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures::FutureExt as _;
 
+/// Error of a job's handler or of a daily task. The operator `?` converts every error and every text to it.
+pub type TaskError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Calls the closure of a task, which may panic before it has returned its future.
 pub(crate) fn begin<F>(call: impl FnOnce() -> F) -> Result<F, String> {
     catch_unwind(AssertUnwindSafe(call)).map_err(|panic| describe(&*panic))

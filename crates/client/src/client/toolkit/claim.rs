@@ -216,11 +216,17 @@ impl Claimer {
     /// Holds a job until the caller ends the claim, or until the job must be taken from the caller.
     async fn hold(&self, worker: Worker, claim: &Claim, mut reported: oneshot::Receiver<Report>) {
         let Workers { store, tasks, .. } = &*self.workers;
-        let stopped = tasks.ending.run_until_cancelled(store.fence_lost());
+        let stopped = async {
+            if tasks.ending.run_until_cancelled(store.fence_lost()).await.is_none()
+                && !claim.policy.drain.is_zero()
+            {
+                let _ = timeout(claim.policy.drain, store.fence_lost()).await;
+            }
+        };
         // The report is `None` while the caller still has the job, and an error if it has dropped it.
         let (report, otherwise) = tokio::select! {
             biased;
-            _ = stopped => {
+            () = stopped => {
                 claim.lost.cancel();
                 (timeout(NOTICE, &mut reported).await.ok(), Ending::Released)
             }

@@ -2,7 +2,8 @@
 
 use std::fmt;
 use std::future::poll_fn;
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -29,10 +30,30 @@ use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT, QUEUE_REASON_BYTES, QUEUE
 pub struct Job<T> {
     value: T,
     claim: Claim,
-    /// `None` once a transaction that ends the claim has begun.
-    reporter: Mutex<Option<Reporter>>,
+    slot: Arc<Slot>,
     /// Time from which [`Job::lost`] asks the store. A loop that calls it again does not postpone that.
     watched_from: OnceLock<Instant>,
+}
+
+/// The right to end a claim. A worker loop shares it with its handler.
+struct Slot {
+    /// `None` once a transaction that ends the claim has begun.
+    reporter: Mutex<Option<Reporter>>,
+    /// Whether the caller has ended the claim, so that there is nothing left to lose.
+    is_ended: AtomicBool,
+}
+
+impl Slot {
+    /// Takes the right to end a claim, unless the claim has ended.
+    fn take(&self, claim: &Claim) -> Result<Reporter, Error> {
+        let reporter = self.reporter.lock().take();
+        reporter.filter(|reporter| !reporter.is_too_late() && !claim.has_expired()).ok_or(Error::Fenced)
+    }
+
+    async fn report(&self, reporter: Reporter, ending: Ending, reason: &str) -> Result<(), Error> {
+        self.is_ended.store(true, Ordering::Relaxed);
+        reporter.report(ending, reason).await
+    }
 }
 
 impl<T> fmt::Debug for Job<T> {
@@ -46,13 +67,23 @@ impl<T> fmt::Debug for Job<T> {
 
 impl<T> Job<T> {
     pub(super) fn new(value: T, claim: Claim, reporter: Reporter) -> Self {
-        Self { value, claim, reporter: Some(reporter).into(), watched_from: OnceLock::new() }
+        let slot = Slot { reporter: Some(reporter).into(), is_ended: false.into() };
+        Self { value, claim, slot: slot.into(), watched_from: OnceLock::new() }
+    }
+
+    /// Returns a second handle of this claim. The job fails when both are dropped.
+    pub(super) fn share(&self) -> Job<()> {
+        Job { value: (), claim: self.claim.clone(), slot: self.slot.clone(), watched_from: OnceLock::new() }
+    }
+
+    pub(super) fn is_ended(&self) -> bool {
+        self.slot.is_ended.load(Ordering::Relaxed)
     }
 
     /// Ends the claim without a completion.
     fn end(self, ending: Ending) -> Short<'static, ()> {
-        let reporter = self.reporter.into_inner();
-        Box::pin(async move { reporter.ok_or(Error::Fenced)?.report(ending, "").await })
+        let (reporter, slot) = (self.slot.reporter.lock().take(), self.slot.clone());
+        Box::pin(async move { slot.report(reporter.ok_or(Error::Fenced)?, ending, "").await })
     }
 
     /// Returns the value that was pushed.
@@ -102,8 +133,8 @@ impl<T> Job<T> {
         }
     }
 
-    fn is_held(&self) -> bool {
-        self.reporter.lock().is_some()
+    pub(super) fn is_held(&self) -> bool {
+        self.slot.reporter.lock().is_some()
     }
 
     /// Waits until the key of the worker has changed. Every other client that ends a claim also ends its worker.
@@ -169,9 +200,9 @@ impl<T> Job<T> {
         E: From<Error> + Send + 'a,
         F: Future<Output = Result<R, E>> + Send + 'a,
     {
-        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &self.reporter);
+        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &*self.slot);
         Box::pin(async move {
-            let reporter = take_reporter(slot, claim)?;
+            let reporter = slot.take(claim)?;
             let completion = Commit::of_completion(claim);
             let keys = [workers.layout.job(&claim.from.ticket.id()), workers.layout.running(claim.lease)];
             let body = move |tx: Tx<'a>| {
@@ -184,7 +215,7 @@ impl<T> Job<T> {
             let result =
                 transact::run_with(&workers.store, body, |txn| Box::pin(completion.run(txn))).await?;
             // The job is complete, even if the claim has ended meanwhile.
-            drop(reporter.report(Ending::Committed, "").await);
+            drop(slot.report(reporter, Ending::Committed, "").await);
             Ok(result)
         })
     }
@@ -294,10 +325,10 @@ impl<T> Job<T> {
         R: Send + 'a,
         F: Future<Output = Result<R, Error>> + Send + 'a,
     {
-        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &self.reporter);
+        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &*self.slot);
         reason.truncate(reason.floor_char_boundary(QUEUE_REASON_BYTES));
         Box::pin(async move {
-            let reporter = take_reporter(slot, claim)?;
+            let reporter = slot.take(claim)?;
             let to = claim.entry_after(ending).ok_or(Error::Fenced)?;
             // Reasons must not take the room that pushes have left for the workers.
             let permit = if to.place == Place::Failed {
@@ -325,13 +356,10 @@ impl<T> Job<T> {
             if result.is_ok() {
                 log_if_set_aside(to, reason);
             }
-            drop(reporter.report(if result.is_ok() { Ending::Committed } else { ending }, reason).await);
+            drop(
+                slot.report(reporter, if result.is_ok() { Ending::Committed } else { ending }, reason).await,
+            );
             result
         })
     }
-}
-
-/// Takes the right to end a claim, unless the claim has ended.
-fn take_reporter(slot: &Mutex<Option<Reporter>>, claim: &Claim) -> Result<Reporter, Error> {
-    slot.lock().take().filter(|reporter| !reporter.is_too_late() && !claim.has_expired()).ok_or(Error::Fenced)
 }

@@ -5,7 +5,7 @@
 //! | Need | Import | Call |
 //! |---|---|---|
 //! | the first or last keys of a range | [`Ranges`] | `store.range("a".."m").rev().limit(10)` |
-//! | jobs that each take effect once | [`Queue`] | `push`, `claim`, [`Job::complete`] |
+//! | jobs that each take effect once | [`Queue`] | `push`, [`Queue::work`], [`Job::complete`] |
 //! | delays, limits and failed jobs | [`Queue`] | `push_after`, `with_max_attempts`, [`Job::postpone`], [`Job::fail_with`] |
 //! | a value as text | [`Text`] | `text` |
 
@@ -23,6 +23,7 @@
 // * `claim`: the task that claims a job, holds it and gives it back
 // * `commit`: the transaction that completes or fails a job
 // * `job`: a claimed job, and the ways to end its attempt
+// * `work`: the loop that runs handlers
 // * `backlog`: counts, lists and removes jobs
 // * `queue`: pushes and claims
 
@@ -40,6 +41,7 @@ mod retention;
 mod room;
 mod text;
 mod timer;
+mod work;
 mod worker;
 
 pub use backlog::{FailedJob, JobCounts};
@@ -47,6 +49,7 @@ pub use job::Job;
 pub use queue::Queue;
 pub use ranges::{Ranges, Scan};
 pub use text::Text;
+pub use work::Work;
 
 pub use super::coordination::singleton::Runner;
 pub use super::keys::selection::KeyRange;

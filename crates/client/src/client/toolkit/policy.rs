@@ -14,11 +14,19 @@ pub(super) struct Policy {
     pub(super) time_limit: Option<Duration>,
     /// Time for which a failed job is kept.
     pub(super) retention: Option<Duration>,
+    /// Time for which a worker keeps its job after its member has begun to shut down.
+    pub(super) drain: Duration,
 }
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { backoff: QUEUE_BACKOFF, max_attempts: None, time_limit: None, retention: None }
+        Self {
+            backoff: QUEUE_BACKOFF,
+            max_attempts: None,
+            time_limit: None,
+            retention: None,
+            drain: Duration::ZERO,
+        }
     }
 }
 

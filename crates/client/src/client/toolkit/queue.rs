@@ -18,17 +18,18 @@ use super::policy::{Policy, due};
 use super::ranges::Ranges as _;
 use super::rescue::Rescue;
 use super::room::Room;
+use super::work::{self, Work};
 use super::worker::Workers;
 use crate::client::coordination::clock::{now, since};
 use crate::client::coordination::singleton::may_pass;
 use crate::client::keys::keyspace::whole_prefix;
 use crate::client::keys::typed::{decode, encode};
 use crate::client::txn::{delete, exists, get, when};
-use crate::client::{Client, Json, Keyspace, Kv, Short, Tx, prefix_end};
+use crate::client::{Client, Json, Keyspace, Kv, Short, TaskError, Tx, prefix_end};
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
 use crate::error::{Error, ErrorKind};
-use crate::limits::CALLER_RETRY_MAX;
+use crate::limits::{CALLER_RETRY_MAX, QUEUE_DRAIN};
 
 /// A queue of jobs of the type `T`, which are stored as JSON. Any number of programs push and claim them.
 ///
@@ -43,13 +44,10 @@ use crate::limits::CALLER_RETRY_MAX;
 /// # async fn example(store: Keyspace) -> Result<(), setstone::Error> {
 /// let mail = Queue::<String>::new(store, "mail", Duration::from_secs(10));
 /// mail.push(&"ann@example.com".into()).await?;
-/// loop {
-///     let job = mail.claim().await?;
-///     let key = format!("sent/{}", job.value());
-///     if let Err(error) = job.complete(|tx| async move { tx.put_json(key, &true) }).await {
-///         eprintln!("job {} may run again: {error}", job.id());
-///     }
-/// }
+/// let workers = mail.work(4, async |job| {
+///     Ok(job.complete(async |tx| tx.put_json(format!("sent/{}", job.value()), &true)).await?)
+/// });
+/// workers.await
 /// # }
 /// ```
 ///
@@ -172,6 +170,41 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
             Err(error) if error.is_outcome_unknown() => Err(Error::TimedOut),
             filled => filled.map(drop),
         }
+    }
+
+    /// Claims jobs, and runs `handler` for each, up to `handlers` at once in tasks of their own. Each job gets a clone of the
+    /// closure.
+    ///
+    /// | The handler | Its job |
+    /// |---|---|
+    /// | ends the attempt itself, as by [`Job::complete`] or [`Job::postpone`] | ends that way |
+    /// | returns `Ok` | is complete |
+    /// | returns an error, or panics | has failed with that reason, which is logged |
+    /// | still runs when the claim is [lost](Job::lost) | goes to another worker, and the handler is cancelled |
+    ///
+    /// When the embedded member shuts down, the handlers have 2 seconds to finish. The remaining jobs are released. To wait
+    /// longer, or with a remote store, stop the workers first by [`Work::until`].
+    ///
+    /// # Errors
+    /// Those of [`Queue::claim`], once the handlers have ended. [`Error::Invalid`] if `handlers` is 0.
+    pub fn work<F>(&self, handlers: usize, handler: impl FnOnce(Job<T>) -> F + Clone + Send + 'static) -> Work
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<(), TaskError>> + Send + 'static,
+    {
+        let mut queue = self.clone();
+        queue.claimer.policy.drain = QUEUE_DRAIN;
+        Work::new(handlers, move |stop| {
+            let (queue, handler) = (queue.clone(), handler.clone());
+            async move {
+                loop {
+                    let Some(job) = stop.run_until_cancelled(queue.claim()).await.transpose()? else {
+                        return Ok(());
+                    };
+                    work::handle(job, handler.clone()).await;
+                }
+            }
+        })
     }
 
     /// Claims the next job. Waits by a watch while no job is due, and also waits while the store is unavailable or full,
