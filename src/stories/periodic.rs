@@ -1,7 +1,7 @@
 //! Periodic tasks that fail, and whose members stop.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::FutureExt as _;
 use parking_lot::Mutex;
@@ -9,9 +9,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::Cluster;
+use crate::client::toolkit::cloned;
 use crate::client::{Fence, Kv};
 use crate::error::{Error, ErrorKind};
-use crate::world::{advance, apply, story};
+use crate::world::{advance, apply, assert_took, story};
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_hours(24);
@@ -128,5 +129,26 @@ async fn the_completion_and_not_the_result_decides_whether_a_run_counts() {
     assert_eq!(runs, 2);
     let plain = cluster.client().singleton("job", DAY, async |fence| fence.complete(async |_| Ok(())).await);
     assert_eq!(plain.await.unwrap_err().kind(), ErrorKind::Invalid);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_daily_task_runs_at_its_time_in_utc() {
+    let (cluster, (report, mut runs)) = (Cluster::start(1).await, mpsc::unbounded_channel());
+    let (store, reporting) = (cluster.client(), report.clone());
+    let clock = cloned(async move |fence| reporting.send(fence.due()).map_err(|_| Error::Stopped));
+    store.singleton("clock", DAY, clock).await.unwrap();
+    let now = runs.recv().await.unwrap().duration_since(UNIX_EPOCH).unwrap();
+    let (begin, minutes) = (Instant::now(), now.as_secs() / 60 + 2);
+    let (hour, minute) = ((minutes / 60 % 24) as u8, (minutes % 60) as u8);
+    tokio::spawn(store.singleton_daily("bill", hour, minute, async move |fence| {
+        report.send(fence.due())?;
+        Ok(())
+    }));
+    let due = Duration::from_mins(minutes);
+    assert_eq!(runs.recv().await, Some(UNIX_EPOCH + due));
+    assert_took(begin, due.saturating_sub(now + SECOND)..=due.saturating_sub(now) + SECOND);
+    advance(5 * SECOND).await;
+    assert!(runs.is_empty());
     cluster.shutdown().await;
 }

@@ -1,4 +1,4 @@
-//! A single task that runs once per interval.
+//! A single task that runs once per interval, or at a time of day.
 //!
 //! The key `.setstone/tasks/NAME`, beside the keys of the task's lock, has the Unix time in milliseconds at which the last
 //! completed run was due. A lease could not keep the schedule, because a new leader may start it again.
@@ -25,6 +25,8 @@ use crate::client::{Client, Keyspace, Short, Tx, Txn, TxnOp, TxnResult};
 use crate::error::Error;
 use crate::limits::{CALLER_RETRY_MAX, PERIODIC_BACKOFF, PERIODIC_CLOCK_CHECK, PERIODIC_TASK_TTL};
 
+const MINUTE: i64 = 60_000;
+
 /// When a task is due, in milliseconds.
 #[derive(Clone, Copy)]
 pub(crate) struct Schedule {
@@ -49,6 +51,15 @@ impl Schedule {
             0 => Err(invalid(name, "an interval of at least 1 ms")),
             interval => Ok(Self { interval, anchor: None }),
         }
+    }
+
+    pub(crate) fn daily(name: &[u8], hour: u8, minute: u8) -> Result<Self, Error> {
+        if hour > 23 || minute > 59 {
+            return Err(invalid(name, &format!("a time from 00:00 to 23:59, not {hour:02}:{minute:02}")));
+        }
+        // Unix time has no leap seconds.
+        let minutes = i64::from(hour) * 60 + i64::from(minute);
+        Ok(Self { interval: 24 * 60 * MINUTE, anchor: Some(minutes * MINUTE) })
     }
 
     fn step(self, last: Option<i64>, now: i64) -> Step {
@@ -244,6 +255,24 @@ mod tests {
         }
         let once = Schedule::every(b"", Duration::MAX).unwrap();
         assert_eq!(once.step(Some(1_000 - i64::MAX), 1_007), Step::Run(1_000));
+    }
+
+    #[test]
+    fn a_daily_task_waits_for_its_time_and_catches_up_once() {
+        let at = |day: i64, hour: i64| (day * 24 + hour) * 60 * MINUTE;
+        let hours = |hours: u64| wait(hours * 3_600_000);
+        for (last, now, expected) in [
+            (None, at(9, 5), Step::Record(at(9, 5))),
+            (Some(at(9, 5)), at(9, 5), hours(22)),
+            (Some(at(9, 1)), at(9, 1), hours(2)),
+            (Some(at(9, 1)), at(9, 3), Step::Run(at(9, 3))),
+            (Some(at(9, 3)), at(9, 3), hours(24)),
+            (Some(at(9, 3)), at(9, 2), hours(25)),
+            (Some(at(9, 3)), at(14, 2), Step::Run(at(13, 3))),
+        ] {
+            assert_eq!(Schedule::daily(b"", 3, 0).unwrap().step(last, now), expected);
+        }
+        assert!(Schedule::daily(b"", 24, 0).is_err() && Schedule::daily(b"", 0, 60).is_err());
     }
 
     #[test]

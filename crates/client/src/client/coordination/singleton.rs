@@ -106,6 +106,25 @@ impl Fence {
     }
 }
 
+/// Returns a single task that calls a clone of `task` for each run.
+///
+/// [`Kv::singleton_every`](crate::client::Kv::singleton_every) and its like take an `FnMut`, which an `async move` closure is
+/// not if it owns a value.
+///
+/// ```no_run
+/// # use setstone_client as setstone;
+/// use setstone::client::toolkit::cloned;
+/// use setstone::prelude::*;
+///
+/// # async fn example(store: Keyspace, hour: std::time::Duration) -> Result<(), Error> {
+/// let key = String::from("hours");
+/// store.singleton_every("clock", hour, cloned(async move |fence| fence.store().increment(key, 1).await.map(drop))).await
+/// # }
+/// ```
+pub fn cloned<F>(task: impl FnOnce(Fence) -> F + Clone) -> impl FnMut(Fence) -> F {
+    move |fence| task.clone()(fence)
+}
+
 /// Returns the tasks of the member of `store`. Those of a remote client never end.
 pub(crate) fn tasks_of(store: &Keyspace) -> SingleTasks {
     match keyspace::bare(&store.store).layer() {

@@ -17,8 +17,8 @@ use crate::client::coordination::singleton::{self, Runner};
 use crate::client::streams::mirror::Mirror;
 use crate::client::txn::{Transaction, always, bytes, exists, missing, value, when};
 use crate::client::{
-    Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, Tx, Typed, Watch, Watcher,
-    prefix_range,
+    Changes, Client, Consistency, Fence, KeyValue, Keyspace, Members, Short, TaskError, Tx, Typed, Watch,
+    Watcher, prefix_range,
 };
 use crate::error::Error;
 use crate::mvcc::command::{DeleteRange, Outcome, Put, Range};
@@ -39,7 +39,7 @@ use crate::mvcc::command::{DeleteRange, Outcome, Put, Range};
 /// | changes as they happen | [`watch`](Kv::watch), [`watch_prefix`](Kv::watch_prefix); after the present values, [`mirror`](Kv::mirror) |
 /// | fast reads that may be out of date | [`local`](Kv::local), [`Typed::local`]; from memory, [`Typed::view`] |
 /// | a task that runs on one instance at a time | [`singleton_until_ok`](Kv::singleton_until_ok), [`singleton`](Kv::singleton); where it runs, [`singleton_runner`](Kv::singleton_runner) |
-/// | a task that runs once per interval | [`singleton_every`](Kv::singleton_every) |
+/// | a task that runs once per interval | [`singleton_every`](Kv::singleton_every); at a time of day, [`singleton_daily`](Kv::singleton_daily) |
 /// | a key that expires | [`put_with_ttl`](Kv::put_with_ttl); for many keys, [`put_with_shared_ttl`](Kv::put_with_shared_ttl) |
 /// | a key that ends with the program | [`put_with_lease`](Kv::put_with_lease) with a [`KeptLease`](crate::client::KeptLease) |
 /// | values of a Rust type | [`typed`](Kv::typed) |
@@ -337,7 +337,8 @@ pub trait Kv: Client {
     ///
     /// If the program hangs or is cut off for `ttl`, another instance takes its place. The task is then cancelled, or ends
     /// with [`Error::Fenced`], and is called again at the next turn. The same happens at a restore. Its [`Fence`] keeps
-    /// late writes from taking effect. Dropping the future cancels the task and gives up the place.
+    /// late writes from taking effect. Dropping the future cancels the task and gives up the place. An
+    /// `async move` closure that owns values needs [`cloned`](crate::client::toolkit::cloned).
     ///
     /// The keys are below `.setstone/tasks/` in the whole store, also for a keyspace, whose prefix becomes part of the name.
     ///
@@ -421,6 +422,41 @@ pub trait Kv: Client {
     {
         let (store, name) = (self.keyspace(""), bytes(name));
         Box::pin(async move { periodic::run(&store, &name, Schedule::every(&name, interval)?, task).await })
+    }
+
+    /// Runs `task` each day at `hour` and `minute` in UTC, like [`Kv::singleton_every`]. Each run gets a clone of the closure.
+    ///
+    /// The first run is at the next such time. If no instance runs then, it follows when one starts.
+    ///
+    /// ```no_run
+    /// # use setstone_client as setstone;
+    /// # use setstone::prelude::*;
+    /// # async fn example(store: Keyspace) -> Result<(), Error> {
+    /// let billing = store.singleton_daily("bill", 3, 30, async move |fence| {
+    ///     fence.complete(async |tx| tx.increment("invoices", 1).await).await?;
+    ///     Ok(())
+    /// });
+    /// billing.await
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// It returns only with an error: those of [`Kv::singleton_until_ok`], and [`Error::Invalid`] for a time after 23:59.
+    fn singleton_daily<'a, F>(
+        &self,
+        name: impl AsRef<[u8]>,
+        hour: u8,
+        minute: u8,
+        task: impl FnOnce(Fence) -> F + Clone + Send + 'a,
+    ) -> Short<'a, ()>
+    where
+        Self: Clone + 'static,
+        F: Future<Output = Result<(), TaskError>> + Send + 'a,
+    {
+        let (store, name, task) = (self.keyspace(""), bytes(name), singleton::cloned(task));
+        Box::pin(
+            async move { periodic::run(&store, &name, Schedule::daily(&name, hour, minute)?, task).await },
+        )
     }
 
     /// Returns this store with the name that [`Kv::singleton_runner`] reports for its single tasks, for example the

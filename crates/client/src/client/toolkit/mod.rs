@@ -1,6 +1,6 @@
 //! Calls for services: ranges with a limit, a work queue, and values as text.
 //!
-//! The [prelude](crate::prelude) imports all of these. Everything works with every store, and on etcd.
+//! The [prelude](crate::prelude) imports the items of this table. Everything works with every store, and on etcd.
 //!
 //! | Need | Import | Call |
 //! |---|---|---|
@@ -51,7 +51,7 @@ pub use ranges::{Ranges, Scan};
 pub use text::Text;
 pub use work::Work;
 
-pub use super::coordination::singleton::Runner;
+pub use super::coordination::singleton::{Runner, cloned};
 pub use super::keys::selection::KeyRange;
 
 /// Another path of the types that describe the jobs of a [`Queue`].
