@@ -14,9 +14,9 @@ use axum::routing::post;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 use serde::{Deserialize, Serialize};
+use setstone::client::TaskError;
+use setstone::client::toolkit::cloned;
 use setstone::prelude::*;
-
-type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 const SECOND: Duration = Duration::from_secs(1);
 const DAY: Duration = Duration::from_secs(86_400);
@@ -28,14 +28,14 @@ struct Webhook {
 }
 
 #[tokio::main]
-async fn main() -> Result<(), Failure> {
+async fn main() -> Result<(), TaskError> {
     let (delivered, failed) = run().await?;
     println!("delivered: {delivered}, set aside: {failed:?}");
     Ok(())
 }
 
 /// Sends a webhook to each receiver. Returns how many were delivered, and why the others were set aside.
-async fn run() -> Result<(usize, Vec<String>), Failure> {
+async fn run() -> Result<(usize, Vec<String>), TaskError> {
     let node = Node::builder().in_memory().start().await?;
     let store = node.client().keyspace("");
     // The job of a process that dies returns after ten seconds.
@@ -43,12 +43,11 @@ async fn run() -> Result<(usize, Vec<String>), Failure> {
         .with_max_attempts(3)
         .with_time_limit(2 * SECOND)
         .with_failed_retention(7 * DAY);
-    for _ in 0..4 {
-        tokio::spawn(work(hooks.clone()));
-    }
+    tokio::spawn(hooks.work(4, deliver));
     // Every replica would start this, and one of them reports.
     let watched = hooks.clone();
-    tokio::spawn(store.singleton_every("report", 3 * SECOND, move |_| report(watched.clone())));
+    let report = cloned(async move |_| watched.counts().await.map(|counts| println!("{counts:?}")));
+    tokio::spawn(store.singleton_every("report", 3 * SECOND, report));
 
     let receivers = start_receivers().await?;
     // The last request is a repetition, and adds no job.
@@ -78,61 +77,31 @@ async fn accept(
     request_id: &str,
     hook: &Webhook,
 ) -> Result<(), Error> {
-    let seen = &format!("requests/{request_id}");
-    let accepted = store.transact(|tx| async move {
-        if tx.get(seen).await?.is_none() {
-            tx.put_with_shared_ttl(seen, hooks.push_in(&tx, hook).await?, 3_600 * SECOND);
+    let seen = format!("requests/{request_id}");
+    let accepted = store.transact(async |tx| {
+        if tx.get(&seen).await?.is_none() {
+            tx.put_with_shared_ttl(&seen, hooks.push_in(&tx, hook).await?, 3_600 * SECOND);
         }
         Ok(())
     });
     accepted.await
 }
 
-async fn report(hooks: Queue<Webhook>) -> Result<(), Error> {
-    let counts = hooks.counts().await?;
-    println!("{} jobs, longest wait {:?}", counts.total(), counts.oldest_waiting.unwrap_or_default());
+/// Makes one attempt. An error is a failure of the job, and the time limit cancels this function.
+async fn deliver(job: Job<Webhook>) -> Result<(), TaskError> {
+    match send(&job).await? {
+        status if status.is_success() => {
+            job.complete(async |tx| tx.put_json(format!("delivered/{}", job.id()), &status.as_u16())).await?
+        }
+        // A busy receiver costs the job none of its three attempts.
+        StatusCode::TOO_MANY_REQUESTS => job.postpone(SECOND).await?,
+        StatusCode::GONE => job.set_aside_with(StatusCode::GONE, async |_| Ok(())).await?,
+        status => return Err(status.to_string().into()),
+    }
     Ok(())
 }
 
-/// Works until the member stops.
-async fn work(hooks: Queue<Webhook>) -> Result<(), Error> {
-    loop {
-        let job = hooks.claim().await?;
-        let answer = tokio::select! {
-            answer = send(&job) => answer,
-            // For example, the time limit has passed, or the member shuts down.
-            () = job.lost() => continue,
-        };
-        let ended = match answer {
-            Ok(status) if status.is_success() => {
-                let key = format!("delivered/{}", job.id());
-                job.complete(|tx| async move { tx.put_json(key, &status.as_u16()) }).await
-            }
-            // A busy receiver costs the job none of its three attempts.
-            Ok(StatusCode::TOO_MANY_REQUESTS) => job.postpone(SECOND).await,
-            Ok(StatusCode::GONE) => job.set_aside_with(StatusCode::GONE, |_| async { Ok(()) }).await,
-            Ok(status) => fail(&job, status.to_string()).await,
-            Err(error) => fail(&job, error.to_string()).await,
-        };
-        if let Err(error) = ended {
-            // The job is complete or stays in the queue, so there is nothing to undo.
-            eprintln!("a webhook may be sent again: {error}");
-        }
-    }
-}
-
-/// Ends the attempt, and counts the webhooks that each receiver has lost within a day.
-async fn fail(job: &Job<Webhook>, reason: String) -> Result<(), Error> {
-    let failed = job.fail_with(reason, |tx| async move {
-        if job.is_last_attempt() {
-            tx.increment_with_ttl(format!("lost/{}", job.value().url), 1, DAY).await?;
-        }
-        Ok(())
-    });
-    failed.await
-}
-
-async fn send(job: &Job<Webhook>) -> Result<StatusCode, Failure> {
+async fn send(job: &Job<Webhook>) -> Result<StatusCode, TaskError> {
     let Webhook { url, body } = job.value();
     println!("attempt {} at {url}", job.attempts());
     // A webhook can arrive twice. Its ID lets the receiver notice that.
@@ -141,7 +110,7 @@ async fn send(job: &Job<Webhook>) -> Result<StatusCode, Failure> {
 }
 
 /// Starts the servers of the customers, and returns their URL.
-async fn start_receivers() -> Result<String, Failure> {
+async fn start_receivers() -> Result<String, TaskError> {
     static CALLS: AtomicU32 = AtomicU32::new(0);
     let busy = || async {
         if CALLS.fetch_add(1, Ordering::Relaxed) < 3 { StatusCode::TOO_MANY_REQUESTS } else { StatusCode::OK }

@@ -1,7 +1,7 @@
 //! A service with replicated counters. It embeds Setstone, and runs as the StatefulSet in `k8s/`. Every pod answers.
 //!
 //! ```text
-//! POST, GET, DELETE /counters/NAME    increments a counter, reads it from memory, deletes it
+//! POST, GET, DELETE /counters/NAME    increments a counter, reads it locally, deletes it
 //! POST /counters/NAME/merge/OTHER     adds OTHER to NAME and deletes it, atomically
 //! PUT  /online/USER                   notes a user for a minute
 //! GET  /audits                        lists the runs of the audit, each with the number of changes that it saw
@@ -48,8 +48,9 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut stop = signal(SignalKind::terminate())?;
     let node = Node::builder().start().await?;
     let store = node.client();
-    let view = store.keyspace("counter/").typed::<i64>().view("");
-    let read = async move |Path::<String>(name)| answer(view.get(name).map(|n| n.map_or(0, |n| *n)));
+    let read = async |State(store): Store, Path::<String>(name)| {
+        answer(store.keyspace("counter/").typed::<i64>().local().get(name).await.map(|n| n.unwrap_or(0)))
+    };
     let audits = async |State(store): Store| answer(store.typed::<Audits>().get("audits").await);
     let routes = axum::Router::new()
         .route("/counters/{name}", post(increment).get(read).delete(delete))
@@ -76,7 +77,7 @@ async fn increment(State(store): Store, Path(name): Path<String>) -> Answer {
 }
 
 async fn delete(State(store): Store, Path(name): Path<String>) -> Answer {
-    answer(store.keyspace("counter/").typed::<i64>().delete(name).await)
+    answer(store.delete(format!("counter/{name}")).await)
 }
 
 async fn note_online(State(store): Store, Path(user): Path<String>) -> Answer {
@@ -84,12 +85,11 @@ async fn note_online(State(store): Store, Path(user): Path<String>) -> Answer {
 }
 
 async fn merge(State(store): Store, Path((name, other)): Path<(String, String)>) -> Answer {
-    let (counters, name, other) = (store.keyspace("counter/"), &name, &other);
-    let merged = counters.transact(|tx| async move {
-        let moved: i64 = tx.get_json(other).await?.unwrap_or(0);
-        tx.delete(other);
-        let sum = tx.get_json::<i64>(name).await?.unwrap_or(0).saturating_add(moved);
-        tx.put_json(name, &sum).map(|()| sum)
+    let counters = store.keyspace("counter/");
+    let merged = counters.transact(async |tx| {
+        let moved = tx.get_json(&other).await?.unwrap_or(0);
+        tx.delete(&other);
+        tx.increment(&name, moved).await
     });
     answer(merged.await)
 }
