@@ -29,7 +29,7 @@ pub mod node {
 }
 
 pub mod problems {
-    pub use crate::problems::{Code, added_to, date, expiry, merged};
+    pub use crate::problems::{Code, added_to, date, expiry, merged, survives};
 }
 
 pub mod raft {

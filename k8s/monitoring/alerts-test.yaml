@@ -80,7 +80,7 @@ tests:
           - exp_labels: {severity: warning, job: s, kind: node, location: n1, member: s-2}
             exp_annotations:
               summary: The loss of the node n1 would stop all writes.
-              description: Move the pod s-2, so that no node has half of the voters. See docs/zones.md.
+              description: Move the pod s-2, so that no node has half of the voters. That takes three nodes. See docs/zones.md.
           - exp_labels: {severity: warning, job: t, kind: zone, location: b}
             exp_annotations:
               summary: The loss of the zone b would stop all writes.

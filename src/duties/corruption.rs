@@ -280,6 +280,13 @@ async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
         "reads and writes of keys are refused until the CORRUPT alarm is disarmed"
     };
     tracing::error!(%verdict, "the members' stores differ; {effect}");
+    let found = match verdict {
+        Verdict::Differ(members) => {
+            let names: Vec<_> = members.iter().map(|id| consensus.name_of(*id)).collect();
+            format!("the data of {} differs from that of the majority", names.join(", "))
+        }
+        _ => format!("the members' stores differ: {verdict}"),
+    };
     for member in whose {
         let alarm = Alarm { kind: AlarmKind::Corrupt, member };
         let command = AlarmCommand { alarm, cause, raised: true };
@@ -288,7 +295,7 @@ async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
             return;
         }
     }
-    let event = consensus.content_event(&format!("the members' stores differ: {verdict}; {effect}"));
+    let event = consensus.content_event(&format!("{found}; {effect}"));
     if let Err(error) =
         consensus.propose(Request::anonymous(Command::Cluster(ClusterCommand::Note(event)))).await
     {

@@ -101,10 +101,13 @@ impl Pods {
     }
 }
 
-/// Returns the reports of the pods with the problems of all.
+/// Returns the reports of the pods with the problems of all, and with what the cluster survives.
 fn document(pods: &[Value], unanswered: Vec<Problem>) -> Value {
     let statuses: Vec<_> = pods.iter().filter_map(|pod| MemberStatus::of(pod.get("status")?)).collect();
-    json!({ "problems": problems::merged(&statuses.iter().collect::<Vec<_>>(), unanswered), "pods": pods })
+    let statuses: Vec<_> = statuses.iter().collect();
+    let survives =
+        problems::best_informed(&statuses).and_then(|best| best.survival.as_ref()).map(problems::survives);
+    json!({ "problems": problems::merged(&statuses, unanswered), "survives": survives, "pods": pods })
 }
 
 /// Returns the other pods that the membership, the desired size or the starter names.

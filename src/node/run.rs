@@ -31,7 +31,7 @@ use crate::env::{Clock, Listener, Random, Stream, Tasks};
 use crate::error::{Error, StartError};
 use crate::identity::Level;
 use crate::limits::{self, PerAddress};
-use crate::membership::{Action, MembershipService, Prepared, StartState, Step, Survey};
+use crate::membership::{Action, Local as _, MembershipService, Prepared, StartState, Step, Survey, name_in};
 use crate::metrics::Metrics;
 use crate::proto::peer::membership_server::MembershipServer;
 use crate::proto::peer::reports_server::ReportsServer;
@@ -123,6 +123,7 @@ impl Runner {
                 }
                 Step::Release if awaited.is_some() => {
                     if let Some(sender) = self.disk.repair(&*self.dial()).await? {
+                        let sender = name_in(&self.disk.disk().membership, sender);
                         let text = format!("the damaged state was replaced by that of {sender}");
                         tracing::info!("{text}");
                         repaired = Some(text);

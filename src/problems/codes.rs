@@ -47,7 +47,9 @@ codes! {
     VolumeShort "volume_short" Critical Member
         "enlarge its volume, or free space or inodes on it (docs/operating.md, \"A full volume\")";
     NoSpace "no_space" Critical Cluster
-        "make room, and run `setstone alarm disarm` (docs/errors.md, \"A full store\")";
+        "find large prefixes with `setstone du`, and delete keys with `setstone del --prefix PREFIX`, or raise `--quota-backend-bytes`. \
+         Then run `setstone compact REVISION` with the current revision, `setstone defrag --cluster` and `setstone alarm disarm` \
+         (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster
         "see docs/disasters.md, \"A member that differs\". If a promotion below level 5 has blocked this cluster, keep the alarm";
     BackupUnusable "backup_unusable" Critical Cluster
@@ -80,7 +82,7 @@ codes! {
     MemoryShort "memory_short" Warning Member
         "give it more memory, or compact the history at the primary (docs/operating.md, \"Memory for keys and history\")";
     QuorumInOneLocation "quorum_in_one_location" Warning Cluster
-        "bring the failed members back; no move helps before";
+        "bring the failed members back; until then, moving a pod does not help";
     StatefulSetUnreadable "stateful_set_unreadable" Warning Member
         "before you scale down, restore its access to the API server";
     BackupsFail "backups_fail" Warning Cluster "check the folder of --backup-to, and the member's access to it";
@@ -97,7 +99,7 @@ codes! {
     StandbyFull "standby_full" Warning Member
         "raise its --quota-backend-bytes, or compact the primary and run `setstone defrag` here";
     PeerPortOpen "peer_port_open" Warning Member
-        "set up TLS between the members (docs/securing.md), or close that port to all others and set SETSTONE_PEER_NETWORK_PROTECTED=true";
+        "set up TLS between the members (docs/securing.md), or close that port to all others and set `SETSTONE_PEER_NETWORK_PROTECTED=true`";
     CertificateExpires "certificate_expires" Warning Member "replace it";
     CertificateUnusable "certificate_unusable" Warning Member
         "correct the files before the member restarts, because it cannot start with them";
@@ -109,7 +111,7 @@ codes! {
         "unless the folder is append-only on purpose, allow the members to delete in it";
     LevelHeldBack "level_held_back" Info Cluster "finish the upgrade of all members, and wait for --level-delay";
     OrderedReady "ordered_ready" Info Cluster
-        "delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel (k8s/README.md, \"Switch to Parallel\")";
+        "delete the StatefulSet with `--cascade=orphan`, and create it with `podManagementPolicy: Parallel` (k8s/README.md, \"Switch to Parallel\")";
 }
 
 impl Code {

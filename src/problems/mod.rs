@@ -1,28 +1,30 @@
 //! The list of problems, derived from the status. Pure. `codes` has their kinds.
 
+mod alarms;
 #[cfg(test)]
 mod alert_tests;
 mod codes;
 mod faults;
 mod protection;
+mod survival;
 mod tasks;
 #[cfg(test)]
 mod tests;
 
 use std::cmp::Reverse;
 
+use bytesize::ByteSize;
 use chrono::{DateTime, SecondsFormat};
 
 pub use self::codes::{Code, Scope};
+pub use self::survival::survives;
 use crate::limits;
-use crate::status::{
-    Certificate, FailingUploads, Lag, MemberStatus, Problem, QuotaUse, Survival, UnreadableCause,
-};
+use crate::status::{Certificate, FailingUploads, Lag, MemberStatus, Problem, QuotaUse, UnreadableCause};
 
 /// Returns a status with the problems that follow from its other fields.
 pub fn added_to(status: MemberStatus) -> MemberStatus {
     let mut problems = [of_service(&status), of_member(&status), of_cluster(&status)].concat();
-    problems.extend(status.survival.iter().flat_map(|survival| of_survival(survival, &status.name)));
+    problems.extend(status.survival.iter().flat_map(|is| survival::of_survival(is, &status.name)));
     problems.extend(faults::of_faults(&status));
     problems.extend(protection::of_protection(&status));
     problems.extend(of_role(&status));
@@ -37,15 +39,19 @@ pub fn added_to(status: MemberStatus) -> MemberStatus {
     MemberStatus { problems, ..status }
 }
 
+/// Returns the status with the best view of the cluster. A member that is cut off has an old one.
+pub fn best_informed<'a>(statuses: &[&'a MemberStatus]) -> Option<&'a MemberStatus> {
+    statuses.iter().copied().max_by_key(|one| (one.serving, one.newest_level, one.consensus.applied_index))
+}
+
 /// Returns the problems of several members, each once, with those that the caller has found.
 pub fn merged(statuses: &[&MemberStatus], mut all: Vec<Problem>) -> Vec<Problem> {
-    // A member that is cut off has an old view of the cluster.
-    let best = statuses.iter().max_by_key(|one| (one.serving, one.newest_level, one.consensus.applied_index));
+    let best = best_informed(statuses);
     let is_of_cluster =
         |problem| Code::ALL.iter().any(|code| code.is(problem) && code.scope() == Scope::Cluster);
     for status in statuses {
         for problem in
-            status.problems.iter().filter(|problem| Some(status) == best || !is_of_cluster(problem))
+            status.problems.iter().filter(|problem| Some(*status) == best || !is_of_cluster(problem))
         {
             if !all.contains(problem) {
                 all.push(problem.clone());
@@ -149,24 +155,12 @@ fn lack_of_memory(status: &MemberStatus) -> Option<String> {
 fn lack_of_quota(status: &MemberStatus) -> Option<String> {
     let QuotaUse { used_bytes, quota_bytes, .. } =
         status.standby_full.filter(|full| full.seconds >= limits::STANDBY_FULL_PATIENCE.as_secs())?;
-    Some(format!(
-        "the standby has {used_bytes} bytes and a quota of {quota_bytes}, so it has no room for writes"
-    ))
+    let (used, quota) = (ByteSize(used_bytes), ByteSize(quota_bytes));
+    Some(format!("the standby uses {used} of its quota of {quota}, so it has no room for writes"))
 }
 
 fn of_cluster(status: &MemberStatus) -> Vec<Problem> {
-    let mut found = Vec::new();
-    for alarm in &status.raised_alarms {
-        let code = if alarm.kind == "NOSPACE" { Code::NoSpace } else { Code::Corrupt };
-        let mut problem =
-            code.at(status.member(&alarm.member).map_or("", |member| &member.name), &alarm.text);
-        if code == Code::NoSpace && alarm.full_volume {
-            problem.next_step =
-                "enlarge the volume of that member, free space on it, or delete keys and compact; the alarm then ends by itself"
-                    .into();
-        }
-        found.push(problem);
-    }
+    let mut found = alarms::of_alarms(status);
     let FailingUploads { backups, changes, restore, retention } = &status.failing_uploads;
     for (code, failure) in [
         (Code::BackupsFail, backups),
@@ -184,21 +178,6 @@ fn of_cluster(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::OrderedReady.at("", text));
     }
     found
-}
-
-fn of_survival(survival: &Survival, own: &str) -> Vec<Problem> {
-    let down = survival.locations.iter().filter(|member| !member.well && member.name != own);
-    let down = down.map(|member| Code::MemberDown.at(&member.name, "it is silent, sick or not serving"));
-    let risks = survival.risks.iter().map(|risk| {
-        let (kind, member) = (&risk.kind, &risk.member);
-        let mut problem =
-            Code::QuorumInOneLocation.at(member, format!("{kind} {} holds the quorum", risk.name));
-        if !member.is_empty() {
-            problem.next_step = format!("move {member}, so that no {kind} has half of the voters");
-        }
-        problem
-    });
-    down.chain(risks).collect()
 }
 
 fn of_stateful_set(status: &MemberStatus) -> Option<Problem> {
@@ -237,14 +216,10 @@ fn of_role(status: &MemberStatus) -> Vec<Problem> {
     });
     let drill = (status.role.as_deref() == Some("drill"))
         .then(|| Code::Drill.at("", "the cluster is open for a drill, and copies nothing from the primary"));
-    drill
-        .into_iter()
-        .chain(obstacle)
-        .chain(demoted.or_else(|| of_lag(status.lag?, status.source_demoted)))
-        .collect()
+    drill.into_iter().chain(obstacle).chain(demoted.or_else(|| of_lag(status.lag?, status))).collect()
 }
 
-fn of_lag(lag: Lag, is_source_demoted: bool) -> Option<Problem> {
+fn of_lag(lag: Lag, status: &MemberStatus) -> Option<Problem> {
     if lag.halted {
         let text = "the standby has halted and keeps its data: its source was restored, is older or is another cluster, or its seed was a primary";
         return Some(Code::StandbyHalted.at("", text));
@@ -252,13 +227,16 @@ fn of_lag(lag: Lag, is_source_demoted: bool) -> Option<Problem> {
     match lag.seconds {
         Some(..=limits::STANDBY_LATE_SECONDS) => None,
         // Without a recent answer of the source, its demotion may have been undone.
-        _ if is_source_demoted && lag.revisions.is_some() => {
+        _ if status.source_demoted && lag.revisions.is_some() => {
             let text =
                 "a promotion has demoted the source and not opened this cluster; neither accepts writes";
             Some(Code::NoPrimary.at("", text))
         }
         Some(seconds) => {
             Some(Code::StandbyLags.at("", format!("the cluster is {seconds} s behind its source")))
+        }
+        None if status.awaits_source => {
+            Some(Code::StandbyLags.at("", "the standby has no source yet, because no copier has connected"))
         }
         None => Some(Code::StandbyLags.at("", "the lag of the cluster behind its source is unknown")),
     }

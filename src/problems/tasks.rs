@@ -18,5 +18,5 @@ pub(super) fn of_tasks(status: &MemberStatus) -> Vec<Problem> {
 
 fn lateness(duty: &DutyStatus) -> String {
     let reason = duty.last_error.as_deref().unwrap_or("it makes no progress");
-    format!("its duty {} is {} s late: {reason}", duty.name, duty.late_seconds)
+    format!("its background task {} is {} s late: {reason}", duty.name, duty.late_seconds)
 }

@@ -2,6 +2,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::metrics::certificates::Validity;
+use crate::status::Survival;
 
 /// Returns the status of a healthy member, with these fields in the place of its own.
 fn status(fields: &Value) -> MemberStatus {
@@ -164,13 +165,49 @@ fn a_pod_says_why_it_cannot_read_its_stateful_set() {
 
 #[test]
 fn a_risk_names_the_member_to_move_if_a_move_helps() {
-    for (member, step) in [("b", "move b, so that no zone has"), ("", "bring the failed members back")] {
-        let risk = json!({ "kind": "zone", "name": "z", "member": member });
-        let problem = status(&json!({ "survival": { "risks": [risk] } })).problems.remove(0);
-        assert!(
-            problem.text == "zone z holds the quorum" && problem.next_step.starts_with(step),
-            "{problem:?}"
-        );
+    for (zones, member, step) in [
+        ("zzab", "b", "move b, so that no zone has"),
+        ("zzab", "", "bring the failed members back"),
+        ("zza?", "b", "move b, so that no zone has"),
+        ("zza", "b", "add a third zone for b, or accept the risk"),
+        ("zza", "", "add a third zone for a voter, or accept the risk"),
+    ] {
+        let located =
+            |zone: char| json!({ "well": true, "location": { "zone": (zone != '?').then_some(zone) } });
+        let locations: Vec<_> = zones.chars().map(located).collect();
+        let risks = json!([{ "kind": "zone", "name": "z", "member": member }]);
+        let problem =
+            status(&json!({ "survival": { "risks": risks, "locations": locations } })).problems.remove(0);
+        assert!(problem.text.ends_with("the loss of zone z would stop all writes"), "{problem:?}");
+        assert!(problem.next_step.starts_with(step), "{zones}: {problem:?}");
+    }
+}
+
+#[test]
+fn survival_in_words() {
+    for (members, nodes, zones, text) in [
+        (1, Some(1), Some(1), "the loss of 1 member, 1 node or 1 zone"),
+        (2, Some(2), Some(0), "the loss of 2 members or 2 nodes, but not of every zone"),
+        (1, Some(0), None, "the loss of 1 member, but not of every node (zones unknown)"),
+        (1, None, None, "the loss of 1 member (nodes and zones unknown)"),
+        (0, Some(0), None, "no loss of a voter"),
+    ] {
+        assert_eq!(survives(&Survival { members, nodes, zones, ..Survival::default() }), text);
+    }
+}
+
+#[test]
+fn a_full_store_names_its_quota_and_the_commands_that_it_needs() {
+    for (member, compacts, needs_disarm) in [("0#1", true, false), ("0#1", false, true), ("0#0", true, true)]
+    {
+        let fields = json!({
+            "members": [{ "id": "0#1", "name": "a" }], "raisedAlarms": [{ "kind": "NOSPACE", "member": member }],
+            "quota": { "usedBytes": 7 << 20, "quotaBytes": 8 << 20, "compacts": compacts },
+        });
+        let Problem { text, next_step, .. } = status(&fields).problems.remove(0);
+        assert!(text.ends_with("the store uses 7.0 MiB of its quota of 8.0 MiB"), "{text}");
+        assert!(next_step.contains("`setstone del "), "{next_step}");
+        assert_eq!(next_step.contains("`setstone alarm disarm`"), needs_disarm, "{next_step}");
     }
 }
 

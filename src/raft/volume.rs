@@ -203,7 +203,8 @@ impl Owner {
         match self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Disk, raised }).await {
             Ok(_) if raised => {
                 self.consensus.tell_no_space(format!(
-                    "the volume of {member} is short of room; the alarm NOSPACE is raised until a majority has room"
+                    "the volume of {} is short of room; the alarm NOSPACE is raised until a majority has room",
+                    self.consensus.name_of(member)
                 ));
             }
             Ok(_) => {}

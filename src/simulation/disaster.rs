@@ -141,7 +141,7 @@ fn all_pods_say_why(shared: &Shared) {
     for (ordinal, report) in shared.reports.borrow().iter() {
         let decided = ["waiting", "refusing", "the disk is lost"];
         let says_why = decided.iter().any(|word| report.decided.contains(word));
-        if !says_why && !report.status.contains("no leader is known") {
+        if !says_why && !report.status.contains("no leader for ") {
             shared.complain(format!("pod {ordinal} does not say why it does not serve: {}", report.status));
         }
     }

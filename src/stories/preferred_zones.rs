@@ -63,7 +63,7 @@ async fn different_settings_cause_one_hand_over_and_an_event_says_why() {
     let cluster = start(["b", "abc", "c"]).await;
     assert_eq!(after(&cluster, 2 * LATEST).await, (1, 1));
     let events = cluster.connection(0).events().await.unwrap().value;
-    let reason = "1#1 leads instead of 0#1: zone b is preferred, and zone a is not";
+    let reason = "member-1 leads instead of member-0: zone b is preferred, and zone a is not";
     assert_eq!(events.iter().filter(|event| event.text == reason).count(), 1);
     cluster.shutdown().await;
 }

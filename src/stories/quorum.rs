@@ -120,7 +120,7 @@ async fn the_admin_port_tells_why_a_member_is_not_ready() {
     let Reply { status, body, .. } = get(&cluster, ADMIN_PORT, "/readyz").await;
     assert_eq!(status, 503);
     assert!(
-        body.contains("[-]leader known failed: no leader is known for ") && body.ends_with("\nnot ok\n"),
+        body.contains("[-]leader known failed: no leader for ") && body.ends_with("\nnot ok\n"),
         "{body}"
     );
     for (path, status) in [("/livez", 200), ("/readyz/live", 200), ("/readyz/other", 404)] {

@@ -131,7 +131,7 @@ async fn a_new_leader_does_not_return_to_the_size_before_a_scaling() {
     members.remove(leader).shutdown().await;
     advance(limits::OWNER_INTERVAL_FOLLOWER).await;
     let events = members[0].client().events().await.unwrap().value;
-    let sizes: Vec<_> = events.iter().filter(|event| event.text.contains("StatefulSet wants")).collect();
+    let sizes: Vec<_> = events.iter().filter(|event| event.text.starts_with("replicas ")).collect();
     assert_eq!(sizes.len(), 2, "{sizes:#?}");
     futures::future::join_all(members.iter().map(Node::shutdown)).await;
 }

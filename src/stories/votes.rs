@@ -48,7 +48,7 @@ async fn a_demoted_member_returns_with_its_old_membership_in_a_cold_start() {
     cluster.crash(2).await;
     voters_are(&cluster, 0, [0, 1, 3]).await;
     assert!((MOVE_AFTER..2 * MOVE_AFTER).contains(&begin.elapsed()), "{:?}", begin.elapsed());
-    let event = "3#1 votes in place of 2#1, which is a spare now: it has not answered for too long";
+    let event = "member-3 votes in place of member-2, which is a spare now: it has not answered for too long";
     assert_eq!(exchanges(&cluster).await, [event]);
     cluster.crash(1).await;
     write(&cluster, 0, "with two of four").await;
@@ -84,7 +84,7 @@ async fn a_rollout_moves_a_vote_only_if_a_zone_changes() {
     until("a zone may fail", async || (cluster.status(2).survival?.zones == Some(1)).then_some(())).await;
     assert_eq!(
         exchanges(&cluster).await,
-        ["3#1 votes in place of 2#1, which is a spare now: one zone had 2 votes"]
+        ["member-3 votes in place of member-2, which is a spare now: one zone had 2 votes"]
     );
     cluster.shutdown().await;
 }

@@ -143,7 +143,7 @@ fn a_standby_that_reports_a_lag_replaces_a_backup_only_if_that_is_allowed() {
     assert_eq!(std::fs::read(&file).unwrap(), b"newer");
     let saved = west.run(&["snapshot", "save", &file, "--allow-unconfirmed", "--json"]);
     let said: Value = serde_json::from_slice(&saved.stdout).unwrap();
-    assert!(said["confirmed"] == false && stderr(&saved).contains("behind its source"), "{saved:?}");
+    assert!(said["confirmed"] == false && stderr(&saved).contains("has no source yet"), "{saved:?}");
 }
 
 #[test]

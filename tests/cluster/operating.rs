@@ -55,7 +55,9 @@ async fn a_cluster_that_lost_its_majority_goes_on_when_somebody_says_so() {
     for ordinal in 0..3 {
         until(&format!("pod {ordinal} names the survivor"), async || {
             let hint = status_of(&world, ordinal).await?.start.hint?;
-            (hint.contains(&command) && hint.contains("1#1 is gone, 2#1 is gone")).then_some(())
+            (hint.contains(&command)
+                && hint.contains("setstone-1 has lost its disk, setstone-2 has lost its disk"))
+            .then_some(())
         })
         .await;
     }
@@ -176,10 +178,10 @@ async fn members_are_changed_by_hand() {
     let told = events(&world).await;
     for expected in [
         "founded cluster",
-        &format!("{} is no member any more", NodeId::new(leader, 1)),
-        &format!("{spare} votes"),
-        "the volume was lost",
-        "stopping: the pod does not come back",
+        &format!("setstone-{leader} left the cluster"),
+        &format!("setstone-{} became a voter", spare.ordinal()),
+        "joined again, because the disk was lost",
+        "stopping: it is scaled away",
     ] {
         assert!(told.iter().any(|event| event.contains(expected)), "{expected}: {told:#?}");
     }

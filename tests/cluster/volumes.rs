@@ -148,7 +148,7 @@ async fn swapped(world: &World) {
         })
         .await;
         println!("pod {ordinal} after {:?}: {why}", begin.elapsed());
-        assert!(why.contains(&other.to_string()), "{why}");
+        assert!(why.contains(&format!("belongs to ordinal {other}")), "{why}");
     }
     world.playground.swap_volumes(2, 1).await.unwrap();
     world.ready().await;

@@ -57,12 +57,14 @@ async fn the_majority_serves_until_the_member_that_differs_is_replaced() {
     until("a write", async || sound.run(&format!("setstone put k {SENT}")).ok()).await;
     odd.spawn(SERVE);
 
-    let has_both = |said: &String| said.contains("CORRUPT") && said.contains("2#1 differ from the majority");
+    let has_both = |said: &String| {
+        said.contains("CORRUPT") && said.contains("setstone-2 differs from that of the majority")
+    };
     until("the alarm and its event", async || sound.run(&look).ok().filter(has_both)).await;
     odd.fails_with("setstone status", "store_agrees").await;
     assert!(odd.run("setstone get k --consistency s --timeout 1s").is_err());
     assert!(odd.log().contains("it serves no client and sends no snapshot"));
-    assert!(sound.succeeds("setstone status").contains("that member serves no client"));
+    assert!(sound.succeeds("setstone status").contains("serves no clients until it is replaced"));
     sound.succeeds("setstone put later 1");
     assert_eq!(sound.values(["k", "later"]), [SENT, "1"]);
 

@@ -30,7 +30,7 @@ async fn a_member_returns_after_its_removal_and_after_the_recovery_that_status_p
     second.fails_with("setstone status", &format!("{} has the newest", survivor.peer())).await;
     let said = survivor.fails_with("setstone status", "`setstone recover").await;
     let (warning, command) = said.split_once('`').unwrap();
-    assert!(warning.contains("First bring these members back") && warning.contains("can lose"), "{said}");
+    assert!(warning.contains("bring the missing members back") && warning.contains("can lose"), "{said}");
     survivor.succeeds(&format!("cd /; {}", command.split_once('`').unwrap().0));
     for member in &mut members {
         member.serves().await;

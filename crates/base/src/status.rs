@@ -42,6 +42,8 @@ parts! {
         pub disk: DiskStatus,
         /// `None` before consensus runs.
         pub memory: Option<MemoryStatus>,
+        /// `None` before consensus runs, and for a store without a quota.
+        pub quota: Option<Quota>,
         pub consensus: ConsensusStatus,
         /// `None` before consensus runs.
         pub times: Option<Timing>,
@@ -67,6 +69,8 @@ parts! {
         pub level_held_back: Option<String>,
         /// Cluster id of the store that this cluster follows in a move.
         pub follows: Option<String>,
+        /// Whether the cluster is a standby to which no copier has given a source. `follows` is a placeholder then.
+        pub awaits_source: bool,
         /// `primary`, `standby`, `halted`, `demoted` or `drill`; `None` before consensus runs.
         pub role: Option<String>,
         /// Where the primary is, if the cluster is demoted.
@@ -186,6 +190,15 @@ parts! {
         pub seconds: u64,
     }
 
+    #[derive(Copy, Eq)]
+    pub struct Quota {
+        /// Size of the store, as the quota counts it.
+        pub used_bytes: u64,
+        pub quota_bytes: u64,
+        /// Whether the member has `--compact-near-quota`, with which the alarm ends once there is room.
+        pub compacts: bool,
+    }
+
     pub struct FollowerObstacle {
         /// Whether both clusters accept writes after a promotion.
         pub two_primaries: bool,
@@ -199,6 +212,8 @@ parts! {
         pub member: String,
         /// Whether that member has reported a full volume.
         pub full_volume: bool,
+        /// Whether a CORRUPT alarm stops only that member.
+        pub quarantine: bool,
         pub text: String,
     }
 
@@ -444,6 +459,8 @@ impl MemberStatus {
             alarms: self.alarms,
             members: self.members,
             follows: self.follows,
+            awaits_source: self.awaits_source,
+            quota: self.quota,
             role: self.role,
             primary: self.primary,
             lag: self.lag,

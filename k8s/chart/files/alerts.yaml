@@ -128,7 +128,7 @@ groups:
           summary: The loss of the {{ $labels.kind }} {{ $labels.location }} would stop all writes.
           description: >-
             {{ if $labels.member }}Move the pod {{ $labels.member }}, so that no {{ $labels.kind }} has half of the
-            voters.{{ else }}Bring the failed members back; no move helps before.{{ end }} See docs/zones.md.
+            voters. That takes three {{ $labels.kind }}s.{{ else }}Bring the failed members back; no move helps before.{{ end }} See docs/zones.md.
       - alert: SetstoneDiskReplaced
         expr: max by (namespace, job, ordinal) (changes(setstone_member_disk[1h])) > 0
         labels:

@@ -97,7 +97,11 @@ pub(in crate::api) fn asks_for_primary<B>(request: &Request<B>) -> bool {
     request.uri().path().trim_matches('/') == "primary"
 }
 
-pub(super) fn plain(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<AnswerBody> {
+pub(in crate::api) fn plain(
+    status: StatusCode,
+    kind: &'static str,
+    text: impl Into<Bytes>,
+) -> Response<AnswerBody> {
     let mut response = Response::new(AnswerBody::Plain(text.into()));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
@@ -233,13 +237,17 @@ fn events(api: &Context) -> serde_json::Value {
         time.map(|time| time.to_rfc3339_opts(SecondsFormat::Millis, true))
     };
     let event = |event: EventInfo| {
-        // This port knows no users, so it shows no keys.
-        let text = event.text.split(LARGEST_PREFIXES).next();
+        let text = without_keys(&event.text);
         serde_json::json!({
             "number": event.number, "at": time(event.at_millis), "source": event.source, "text": text,
         })
     };
     serde_json::json!({ "events": api.store.events().into_iter().map(event).collect::<Vec<_>>() })
+}
+
+/// Returns the text of an event for the admin port, which knows no users, and so shows no keys.
+fn without_keys(text: &str) -> &str {
+    text.split_once(LARGEST_PREFIXES).map_or(text, |(public, _)| public)
 }
 
 /// etcd's checks behind `/livez` and `/readyz`.
@@ -435,6 +443,16 @@ fn refresh(api: &Context) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A store keeps the events of the release that has written them.
+    #[test]
+    fn an_event_of_version_0_8_0_loses_its_keys() {
+        let public = "the store has reached its quota; the alarm NOSPACE is raised until a client disarms it; with \
+                      --compact-near-quota, history would not fill the store";
+        let stored =
+            format!("{public}; the largest prefixes are \"/secret/a/\" (97.7 KiB live, 879.0 KiB history)");
+        assert_eq!([without_keys(&stored), without_keys(public)], [public; 2]);
+    }
 
     #[test]
     fn queries_are_read() {

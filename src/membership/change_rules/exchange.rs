@@ -75,7 +75,9 @@ pub(in crate::membership) fn exchange(view: &Leading, observed: &Observed) -> Op
     }
     let (after, voter, spare, next) = candidates.into_iter().min()?;
     let reason = reason(before, after);
-    if voter != view.id {
+    let is_leader = voter == view.id;
+    let (voter, spare) = (view.name(voter), view.name(spare));
+    if !is_leader {
         return Some((
             Change::Demote(next),
             format!("{spare} votes in place of {voter}, which is a spare now: {reason}"),
@@ -106,7 +108,7 @@ fn reason(before: Cost, after: Cost) -> String {
     } else if after.nodes < before.nodes {
         spreads(Domain::Node, before.nodes, after.nodes)
     } else {
-        "lower ordinals vote, so that the set can wake with fewer pods".into()
+        "the lowest ordinals vote, so that a stopped cluster can start with fewer pods".into()
     }
 }
 

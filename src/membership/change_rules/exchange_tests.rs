@@ -63,13 +63,13 @@ fn zones_weigh_more_than_nodes_and_nodes_more_than_ordinals() {
         ),
         (&[0, 1, 2], "aabc", "1233", &[0, 2, 3], "one zone had 2 votes"),
         (&[0, 1, 2], "????", "1123", &[0, 2, 3], "one node had 2 votes"),
-        (&[0, 1, 3], "????", "????", &[0, 1, 2], "lower ordinals"),
+        (&[0, 1, 3], "????", "????", &[0, 1, 2], "lowest ordinals"),
         (&[0, 1, 2, 3, 4], "aaabbcc", "1234567", &[0, 1, 3, 4, 5], "one zone had 3 votes"),
         (&[0, 2, 3], "ab?a", "12?4", &[0, 1, 2], "one zone had 2 votes"),
         (&[0, 2, 3], "a?ca", "1?34", &[0, 1, 2], "one zone had 2 votes"),
         (&[0, 2, 3], "abc?", "123?", &[0, 1, 2], "its zone is unknown"),
         (&[2, 0, 3], "?bca", "????", &[1, 2, 3], "its zone is unknown"),
-        (&[0, 2, 3], "a???", "????", &[0, 1, 2], "lower ordinals"),
+        (&[0, 2, 3], "a???", "????", &[0, 1, 2], "lowest ordinals"),
     ] {
         let (view, observed) = cluster(voters, zones, nodes);
         let (change, text) = next_step(&view, &observed).unwrap();

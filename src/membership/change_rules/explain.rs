@@ -14,67 +14,76 @@ use crate::metrics::LeaderWait;
 pub(in crate::membership) type Ages = BTreeMap<NodeId, Duration>;
 
 const REQUESTED: &str = "a client requested it";
+const LEFT: &str = "left the cluster";
 
 /// Describes a completed change, as an event.
 pub(in crate::membership) fn change(view: &Leading, change: &Change, ages: &Ages) -> String {
     match change {
-        Change::Voters(voters) => votes(view, voters, ages, "is no member any more", REQUESTED),
-        Change::Demote(voters) => votes(view, voters, ages, "votes no more", "the cluster has enough voters"),
+        Change::Voters(voters) => votes(view, voters, ages, LEFT, REQUESTED),
+        Change::Demote(voters) => {
+            votes(view, voters, ages, "stopped voting", "the cluster has enough voters")
+        }
         Change::Remove(ids) => {
-            let why = |id: &NodeId| match view.newest(id.ordinal()) {
-                Some(newest) if newest != *id => format!("{id} ({newest} has its place)"),
-                _ => format!("{id} ({})", removal(view, *id, REQUESTED)),
-            };
-            format!("no members any more: {}", list(&ids.iter().map(why).collect::<Vec<_>>()))
+            ids.iter().map(|id| departure(view, *id, LEFT, REQUESTED)).collect::<Vec<_>>().join("; ")
         }
-        Change::HandOver(_) => {
-            format!("{} handed leadership over: {}", view.id, removal(view, view.id, REQUESTED))
+        Change::HandOver(_) => departure(view, view.id, "handed leadership over", REQUESTED),
+        Change::Dismiss(ordinal) => {
+            let name = view.newest(*ordinal).map_or_else(|| format!("ordinal {ordinal}"), |id| view.name(id));
+            format!("a client requested the removal of {name}")
         }
-        Change::Dismiss(ordinal) => format!("a client requested the removal of ordinal {ordinal}"),
         Change::Describe(member) => {
+            let name = if member.name.is_empty() { view.name(member.node_id) } else { member.name.clone() };
             let clients =
-                if member.client_urls.is_empty() { "no URL".into() } else { list(&member.client_urls) };
-            format!(
-                "{} is {:?} at {}, with {clients} for clients",
-                member.node_id, member.name, member.peer_address
-            )
+                if member.client_urls.is_empty() { "none".into() } else { list(&member.client_urls) };
+            format!("{name} has new addresses: {} for peers, {clients} for clients", member.peer_address)
         }
         Change::Expect(ordinal, urls) => format!("ordinal {ordinal} is expected at {}", urls.join(", ")),
     }
 }
 
-/// Returns why a member loses its vote or its place.
-fn removal(view: &Leading, id: NodeId, otherwise: &'static str) -> &'static str {
-    if view.desired.excludes(id.ordinal()) {
-        "its ordinal is outside the desired range"
-    } else if view.newest(id.ordinal()).is_some_and(|newest| newest != id) {
-        "its pod has another disk"
-    } else if view.configs.len() > 1 {
-        "another leader began this change"
-    } else {
-        otherwise
-    }
+/// Describes a change of the `StatefulSet`, as an event.
+pub(in crate::membership) fn resize(before: Option<OrdinalRange>, after: OrdinalRange) -> String {
+    let size = match before {
+        Some(before) if before.size == after.size => format!("replicas stay at {}", after.size),
+        Some(before) => format!("replicas changed from {} to {}", before.size, after.size),
+        None => format!("replicas set to {}", after.size),
+    };
+    let is_shifted = before.map_or(0, |before| before.start) != after.start;
+    if is_shifted { format!("{size}; the first ordinal is now {}", after.start) } else { size }
 }
 
-fn votes(view: &Leading, voters: &BTreeSet<NodeId>, ages: &Ages, others: &str, why: &'static str) -> String {
+/// Says that a member has lost its vote, its place or the lead, and why.
+fn departure(view: &Leading, id: NodeId, what: &str, otherwise: &str) -> String {
+    let name = view.name(id);
+    if view.newest(id.ordinal()).is_some_and(|newest| newest != id) {
+        return format!("the old disk of {name} {what}");
+    }
+    let why = if view.desired.excludes(id.ordinal()) {
+        "it is scaled away"
+    } else if view.configs.len() > 1 {
+        "the previous leader began this change"
+    } else {
+        otherwise
+    };
+    format!("{name} {what}: {why}")
+}
+
+fn votes(view: &Leading, voters: &BTreeSet<NodeId>, ages: &Ages, others: &str, why: &str) -> String {
     let before: BTreeSet<NodeId> = view.configs.iter().flatten().copied().collect();
     let mut gone: BTreeSet<NodeId> = before.difference(voters).copied().collect();
     let mut said = Vec::new();
     for new in voters.difference(&before) {
-        let caught_up = ages
-            .get(new)
-            .map_or_else(String::new, |age| format!(", caught up in {:.1} s", age.as_secs_f64()));
+        let took = ages.get(new).map_or_default(|age| format!(" in {:.1} s", age.as_secs_f64()));
         let old = gone.iter().copied().find(|old| old.ordinal() == new.ordinal());
-        said.push(match old.filter(|old| gone.remove(old)) {
-            Some(old) => format!("{new} replaced {old}{caught_up}"),
-            None => format!("{new} votes{caught_up}"),
-        });
+        let has_new_disk = old.is_some_and(|old| gone.remove(&old));
+        let what = if has_new_disk { "rejoined with a new disk" } else { "became a voter" };
+        said.push(format!("{} {what}{took}", view.name(*new)));
     }
-    said.extend(gone.iter().map(|id| format!("{id} {others}: {}", removal(view, *id, why))));
+    said.extend(gone.iter().map(|id| departure(view, *id, others, why)));
     if said.is_empty() {
-        said.push("a change that another leader began was completed".into());
+        said.push("completed a change that the previous leader began".into());
     }
-    format!("{}; {} vote", said.join("; "), voters.len())
+    format!("{}; {} voter{}", said.join("; "), voters.len(), if voters.len() == 1 { "" } else { "s" })
 }
 
 /// Describes the leader's view and what it does or waits for, as lines for `setstone status`.
@@ -99,9 +108,9 @@ pub(in crate::membership) fn view(view: &Leading, planned: Option<&Change>) -> V
     }
     lines.push(match planned {
         _ if !view.committed => "waiting for the last change to be committed".into(),
-        Some(Change::Voters(to) | Change::Demote(to)) => format!("next: these vote: {}", list(to)),
-        Some(Change::Remove(ids)) => format!("next: these are no members any more: {}", list(ids)),
-        Some(Change::HandOver(to)) => format!("next: one of these leads: {}", list(to)),
+        Some(Change::Voters(to) | Change::Demote(to)) => format!("next: the voters become {}", list(to)),
+        Some(Change::Remove(ids)) => format!("next: remove {}", list(ids)),
+        Some(Change::HandOver(to)) => format!("next: hand leadership to one of {}", list(to)),
         // Clients request these; the leader never plans them.
         Some(Change::Dismiss(_) | Change::Describe(_) | Change::Expect(..)) => {
             "next: as a client requested".into()
@@ -144,19 +153,23 @@ fn desired(desired: &Desired) -> String {
         Desired::Known(range) if range.size == 0 => {
             "0 pods are desired: the set is paused, and no member leaves".into()
         }
-        Desired::Known(range) => format!("{} pods are desired, from ordinal {} on", range.size, range.start),
+        Desired::Known(OrdinalRange { start: 0, size }) => format!("desired size: {size}"),
+        Desired::Known(OrdinalRange { start, size }) => format!("desired size: {size}, from ordinal {start}"),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::identity::Member;
     use crate::mvcc::cluster::Admission;
 
     fn leading(voters: &[NodeId], learners: &[NodeId]) -> Leading {
         let members: BTreeSet<NodeId> = voters.iter().chain(learners).copied().collect();
+        let named = |id: &NodeId| Member { name: format!("s-{}", id.ordinal()), ..Member::default() };
         Leading {
             id: NodeId::new(0, 1),
+            described: members.iter().map(|id| (*id, named(id))).collect(),
             configs: vec![voters.iter().copied().collect()],
             answering: members.clone(),
             caught_up: members.clone(),
@@ -179,30 +192,43 @@ mod tests {
         let ages = Ages::from([(NEW, Duration::from_millis(2_100))]);
         let view = leading(&[A, B, OLD], &[NEW]);
         let replaced = Change::Voters([A, B, NEW].into());
-        assert_eq!(change(&view, &replaced, &ages), "2#1841 replaced 2#1, caught up in 2.1 s; 3 vote");
+        assert_eq!(change(&view, &replaced, &ages), "s-2 rejoined with a new disk in 2.1 s; 3 voters");
         let view = leading(&[A, B, D], &[NEW]);
         assert_eq!(
             change(&view, &Change::Demote([A, B, NEW].into()), &Ages::new()),
-            "2#1841 votes; 3#9 votes no more: its ordinal is outside the desired range; 3 vote"
+            "s-2 became a voter; s-3 stopped voting: it is scaled away; 3 voters"
         );
         let mut view = leading(&[A, B], &[OLD, D]);
         view.admissions.insert(2, Admission { id: NEW, ..Admission::default() });
         assert_eq!(
             change(&view, &Change::Remove([OLD, D].into()), &ages),
-            "no members any more: 2#1 (2#1841 has its place), 3#9 (its ordinal is outside the desired range)"
+            "the old disk of s-2 left the cluster; s-3 left the cluster: it is scaled away"
         );
         view.configs = vec![[A, B, OLD].into()];
         view.desired = Desired::NotUsed;
         assert_eq!(
             change(&view, &Change::Voters([A, B, D].into()), &ages),
-            "3#9 votes; 2#1 is no member any more: its pod has another disk; 3 vote"
+            "s-3 became a voter; the old disk of s-2 left the cluster; 3 voters"
         );
         let mut view = leading(&[A, B], &[]);
         view.configs.push([A, B].into());
         assert_eq!(
             change(&view, &Change::Demote([A, B].into()), &ages),
-            "a change that another leader began was completed; 2 vote"
+            "completed a change that the previous leader began; 2 voters"
         );
+    }
+
+    #[test]
+    fn sizes_in_words() {
+        let range = |start, size| OrdinalRange { start, size };
+        for (before, after, text) in [
+            (None, range(0, 3), "replicas set to 3"),
+            (Some(range(0, 3)), range(0, 5), "replicas changed from 3 to 5"),
+            (Some(range(4, 3)), range(4, 0), "replicas changed from 3 to 0"),
+            (Some(range(0, 3)), range(1, 3), "replicas stay at 3; the first ordinal is now 1"),
+        ] {
+            assert_eq!(resize(before, after), text);
+        }
     }
 
     #[test]
@@ -212,13 +238,13 @@ mod tests {
         seen.caught_up.remove(&NEW);
         let next = Change::Demote([A, B].into());
         insta::assert_snapshot!(view(&seen, Some(&next)).join("\n"), @r"
-        3 pods are desired, from ordinal 0 on
+        desired size: 3
         voters: 0#1, 1#1, 3#9
         members that do not vote: 2#1841
         1#1 does not answer; it stays a member
         2#1841 has not caught up
         3#9 is outside the desired range: it leaves when its pod stops
-        next: these vote: 0#1, 1#1
+        next: the voters become 0#1, 1#1
         ");
         let all = |view: &Leading| waits(view).map(|(_, count)| count);
         // D does not count as a pod that must answer: it leaves.

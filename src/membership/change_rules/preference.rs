@@ -66,8 +66,9 @@ impl LeaderPreference {
             .find_map(|id| Some((*id, zone(*id).filter(|zone| self.zones.contains(zone))?)))?;
         self.sound_since.clear();
         let text = format!(
-            "{to} leads instead of {}: zone {preferred} is preferred, and zone {own} is not",
-            view.id
+            "{} leads instead of {}: zone {preferred} is preferred, and zone {own} is not",
+            view.name(to),
+            view.name(view.id)
         );
         Some((Change::HandOver([to].into()), text))
     }

@@ -33,10 +33,10 @@ pub fn verdict(seen: &Seen, ordinal: Ordinal) -> Verdict {
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Restart => "the pod comes back: the membership stays as it is",
-            Self::Teardown => "the whole set goes: the membership stays as it is",
-            Self::Hibernation => "the whole set sleeps: the membership stays as it is",
-            Self::Retire => "the pod does not come back: its member leaves",
+            Self::Restart => "it will restart, and stays a member",
+            Self::Teardown => "the StatefulSet is being deleted; it stays a member",
+            Self::Hibernation => "the StatefulSet is scaled to 0; it stays a member",
+            Self::Retire => "it is scaled away, and leaves the cluster",
         })
     }
 }

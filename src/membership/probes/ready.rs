@@ -95,7 +95,7 @@ pub fn readiness(look: &Look) -> Readiness {
         if look.leader_known {
             "a leader is known".into()
         } else {
-            format!("no leader is known for {} s", look.leaderless_for.as_secs())
+            format!("no leader for {} s", look.leaderless_for.as_secs())
         },
     );
     if !led {
@@ -115,14 +115,13 @@ pub fn readiness(look: &Look) -> Readiness {
         & clause(
             "member",
             look.is_member,
-            if look.is_member { "in the committed membership" } else { "not in the committed membership" }
-                .into(),
+            if look.is_member { "a member" } else { "not a member yet" }.into(),
         )
         & clause(
             "no older disk",
             look.older_member.is_none(),
             match look.older_member {
-                Some(id) => format!("{id}, an older disk of this ordinal, is still a member"),
+                Some(id) => format!("its old disk {id} is still a member"),
                 None => "no older disk of this ordinal is a member".into(),
             },
         )
@@ -130,10 +129,9 @@ pub fn readiness(look: &Look) -> Readiness {
             "caught up",
             look.read_index.is_some_and(|index| look.applied_index >= index),
             match look.read_index {
-                Some(index) => {
-                    format!("applied {}, needs {index}, the read index at the start", look.applied_index)
-                }
-                None => "no read index was taken yet".into(),
+                Some(index) if look.applied_index >= index => "it has caught up".into(),
+                Some(index) => format!("catching up, at entry {} of {index}", look.applied_index),
+                None => "catching up".into(),
             },
         );
     Readiness { live, ready: serving, serving, clauses }

@@ -111,7 +111,7 @@ fn with_a_leader_every_clause_counts() {
 fn it_says_how_far_it_is_and_how_far_it_must_get() {
     let behind = readiness(&Look { applied_index: 6, read_index: Some(9), ..serving() });
     let clause = behind.clauses.into_iter().find(|clause| clause.name == "caught up").unwrap();
-    assert_eq!(clause.detail, "applied 6, needs 9, the read index at the start");
+    assert_eq!(clause.detail, "catching up, at entry 6 of 9");
 }
 
 #[test]

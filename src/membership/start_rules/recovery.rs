@@ -9,12 +9,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::evidence::last_membership;
-use crate::identity::{ClusterId, Lineage, NodeId, Ordinal, Recovery, is_address_of, is_name_of};
+use crate::identity::{ClusterId, Lineage, Membership, NodeId, Ordinal, Recovery, is_address_of, is_name_of};
 use crate::limits;
 use crate::membership::values::answers::{Answers, Asked, Described};
 use crate::membership::values::disk::{Disk, LogId, What};
 use crate::membership::values::facts::Facts;
-use crate::membership::values::text::{list, shell_word};
+use crate::membership::values::text::{list, name_in, shell_word};
 
 /// Where the disk of a member is.
 enum Found<'a> {
@@ -176,6 +176,41 @@ pub(in crate::membership) enum Site {
     Machine(Option<PathBuf>),
 }
 
+/// Returns the step for pods that have the disk of another member. Such a disk is not opened, so it looks lost, but it is
+/// intact.
+pub(in crate::membership) fn misplaced(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<String> {
+    let peers = answers.described().map(|(name, asked, described)| (asked.ordinal, (name, &described.disk)));
+    let pods: BTreeMap<Ordinal, (&str, &Disk)> =
+        peers.chain([(facts.ordinal, (facts.name.as_str(), disk))]).collect();
+    let memberships: Vec<_> =
+        pods.values().map(|(_, disk)| *disk).filter(|disk| !disk.membership.is_empty()).collect();
+    let is_needed = |disk: &Disk| {
+        let is_listed = |by: &&Disk| by.cluster == disk.cluster && by.membership.contains(disk.node_id);
+        let is_copy = pods.get(&disk.ordinal).is_some_and(|(_, home)| {
+            home.has_identity() && home.ordinal == disk.ordinal && home.node_id >= disk.node_id
+        });
+        !is_copy && (memberships.is_empty() || memberships.iter().any(is_listed))
+    };
+    let name = |ordinal: Ordinal| {
+        pods.get(&ordinal).map_or_else(|| format!("ordinal {ordinal}"), |(name, _)| pod_name(name).to_owned())
+    };
+    let wrong =
+        pods.iter().filter(|(at, (_, disk))| disk.has_identity() && disk.ordinal != **at && is_needed(disk));
+    let wrong: Vec<_> = wrong.map(|(at, (_, disk))| (*at, disk.ordinal)).collect();
+    let step = match wrong[..] {
+        [] => return None,
+        [(one, other), back] if back == (other, one) => {
+            format!("swap the volumes of {} and {} back", name(one), name(other))
+        }
+        _ => {
+            let moves =
+                wrong.iter().map(|(at, home)| format!("the volume of {} back to {}", name(*at), name(*home)));
+            format!("give {}", moves.collect::<Vec<_>>().join(", and "))
+        }
+    };
+    Some(format!("{step}. The disks are intact: do not delete them, and run no recovery"))
+}
+
 /// Returns the command with which the cluster continues from its newest surviving disk. `None` while a
 /// majority of the disks may still return.
 pub(in crate::membership) fn advice(
@@ -236,7 +271,7 @@ pub(in crate::membership) fn advice(
     let address = membership.member(survivor.node_id).map(|member| member.peer_address.as_str());
     let shown = address.filter(|address| *site != Site::Pod && !address.is_empty()).unwrap_or(pod_name(name));
     let survivor = Survivor { name: shown, is_own: name == facts.name, last: survivor.held.last };
-    Some(describe(cluster, &missing, &survivor, site))
+    Some(describe(cluster, membership, &missing, &survivor, site))
 }
 
 /// Why the disk of a member does not count. A recovery must name the pods of the last two kinds.
@@ -256,6 +291,7 @@ struct Survivor<'a> {
 
 fn describe(
     cluster: ClusterId,
+    membership: &Membership,
     disks: &BTreeMap<NodeId, Missing>,
     survivor: &Survivor<'_>,
     site: &Site,
@@ -263,11 +299,11 @@ fn describe(
     let (mut missing, mut flags) = (Vec::new(), Vec::new());
     for (id, why) in disks {
         let (what, pod) = match why {
-            Missing::Gone => ("is gone", None),
-            Missing::Silent(pod) => ("is silent", Some(pod)),
+            Missing::Gone => ("has lost its disk", None),
+            Missing::Silent(pod) => ("does not answer", Some(pod)),
             Missing::Unreadable(pod) => ("cannot read its log and may hold newer data", Some(pod)),
         };
-        missing.push(format!("{id} {what}"));
+        missing.push(format!("{} {what}", name_in(membership, *id)));
         flags.extend(pod.map(|pod| format!(" --gone {}", shell_word(pod))));
     }
     // Two disks of one pod may be members.
@@ -283,9 +319,9 @@ fn describe(
         Site::Machine(_) => "`setstone status` on its machine prints the command that".into(),
     };
     format!(
-        "no majority of the disks of cluster {cluster} is there ({}). First bring these members back with their disks, because a \
-         recovery can lose acknowledged writes. If they are gone for good: {name} has the newest of what is left (entry {} of term \
-         {}); {command} makes the cluster go on with it",
+        "bring the missing members back with their disks ({}). Recover only if these are gone for good, because that can \
+         lose acknowledged writes: {name} has the newest data (entry {} of term {}), and {command} continues the cluster \
+         from it",
         list(&missing),
         last.index,
         last.term,

@@ -160,6 +160,27 @@ fn a_disk_that_cannot_read_its_log_is_not_taken_for_an_empty_one() {
 }
 
 #[test]
+fn volumes_at_the_wrong_pods_are_to_be_given_back() {
+    // A pod does not open the disk of another one.
+    let unopened = |ordinal| {
+        Some(Disk { held: Held::default(), membership: Membership::default(), ..lost(member(ordinal, 0)) })
+    };
+    let foreign = unopened(2).map(|disk| Disk { cluster: ClusterId(X.0 + 1), ..disk });
+    for (first, second, step) in [
+        (unopened(2), unopened(1), Some("swap the volumes of s-1 and s-2 back")),
+        (unopened(2), Some(Disk::blank(1)), Some("give the volume of s-1 back to s-2")),
+        (unopened(2), None, Some("give the volume of s-1 back to ordinal 2")),
+        (unopened(2), Some(member(2, 10)), None),
+        (unopened(7), None, None),
+        (foreign, None, None),
+        (unopened(1), unopened(2), None),
+    ] {
+        let said = misplaced(&member(0, 10), &answers([(1, first), (2, second)]), &facts());
+        assert_eq!(said.as_deref().and_then(|said| said.split(". ").next()), step);
+    }
+}
+
+#[test]
 fn a_lost_disk_that_holds_more_is_preferred() {
     let newer = Disk { membership: Membership::default(), ..lost(member(1, 11)) };
     let others = answers([(1, Some(newer)), (2, Some(Disk::blank(1)))]);
@@ -206,7 +227,10 @@ fn those_who_are_silent_for_long_are_named() {
     assert_eq!(advice(&member(0, 12), &silent, &facts()), None, "it may be on its way");
     silent.pods.values_mut().for_each(|asked| asked.asked_for = limits::LEADERLESS_PATIENCE);
     let said = advice(&member(0, 12), &silent, &facts()).unwrap();
-    assert!(said.contains("1#1 is gone, 2#1 is silent") && said.contains(" --gone s-2 --yes`"), "{said}");
+    assert!(
+        said.contains("1#1 has lost its disk, 2#1 does not answer") && said.contains(" --gone s-2 --yes`"),
+        "{said}"
+    );
 }
 
 /// The answers of two members with these names, which have long been silent.
@@ -237,7 +261,7 @@ fn outside_kubernetes_the_survivor_prints_a_whole_command_and_the_others_send_th
     let said = super::advice(&member(0, 10), &silent(["b.example:2380", "[::1]:2380"]), &own, &site).unwrap();
     let flags = r"--gone b.example:2380 --gone '[::1]:2380' --yes --data-dir '/var/lib/it'\''s mine'";
     let (before, _) = said.split_once(&format!("`setstone recover --cluster {X} {flags}`")).expect(&said);
-    assert!(before.contains("First bring these members back") && before.contains("can lose"), "{said}");
+    assert!(before.contains("bring the missing members back") && before.contains("can lose"), "{said}");
     let others = answers([(1, Some(member(1, 10))), (2, Some(Disk::blank(1)))]);
     let said = super::advice(&Disk::blank(1), &others, &own, &site).unwrap();
     assert!(said.contains("`setstone status` on its machine") && !said.contains("--yes"), "{said}");

@@ -14,7 +14,7 @@ use crate::limits;
 use crate::membership::values::answers::{Answer, Answers, Asked};
 use crate::membership::values::disk::Disk;
 use crate::membership::values::facts::Facts;
-use crate::membership::values::text::list;
+use crate::membership::values::text::{list, name_in};
 
 /// Returns what a member's disk waits for, for people; `None` if it may take part.
 pub(super) fn reason_to_hold(disk: &Disk, answers: &Answers, facts: &Facts) -> Option<String> {
@@ -24,9 +24,10 @@ pub(super) fn reason_to_hold(disk: &Disk, answers: &Answers, facts: &Facts) -> O
     }
     let own = disk.node_id;
     let present = |id: NodeId| id == own || answered_as(disk, answers, id);
+    let names = |ids: &[NodeId]| list(&ids.iter().map(|id| name_in(membership, *id)).collect::<Vec<_>>());
     if !membership.has_quorum(present) {
         let missing: Vec<_> = membership.voters().filter(|id| !present(*id)).collect();
-        return Some(format!("a quorum of its last membership; no answer from {}", list(&missing)));
+        return Some(format!("a quorum of its last membership; no answer from {}", names(&missing)));
     }
     // Another disk of this pod's ordinal cannot answer, because this pod has taken its place.
     let unheard: Vec<_> = membership
@@ -35,7 +36,7 @@ pub(super) fn reason_to_hold(disk: &Disk, answers: &Answers, facts: &Facts) -> O
         .filter(|id| id.ordinal() != own.ordinal() && !had_time_to_answer(answers, id.ordinal()))
         .collect();
     if !unheard.is_empty() {
-        return Some(format!("an answer from {}, or 2 s without one", list(&unheard)));
+        return Some(format!("an answer from {}, or 2 s without one", names(&unheard)));
     }
     let silent = silent_peers(disk, answers, facts);
     if silent.is_empty() {

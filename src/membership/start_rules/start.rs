@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::evidence::all_are_fresh;
-use super::recovery::may_recover;
+use super::recovery::{may_recover, pod_name};
 use super::{resume, wait};
 use crate::identity::{ClusterId, NodeId, Ordinal, is_same_or_older};
 use crate::limits;
@@ -21,9 +21,8 @@ use crate::membership::values::facts::{Desired, Facts};
 pub fn decide(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
     if disk.has_identity() && disk.ordinal != facts.ordinal {
         let reason = format!(
-            "the disk belongs to ordinal {} (node {} of cluster {}), and this member is {} with ordinal {}: are two volumes \
-             swapped?",
-            disk.ordinal, disk.node_id, disk.cluster, facts.name, facts.ordinal
+            "the disk belongs to ordinal {}, and this member has ordinal {}: are two volumes swapped?",
+            disk.ordinal, facts.ordinal
         );
         return Action::Refuse { reason };
     }
@@ -60,12 +59,12 @@ fn member_of(cluster: ClusterId, answers: &Answers) -> bool {
 /// Rows 3 to 6.
 fn decide_member(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
     for (name, _, described) in answers.described() {
-        if let Some(reason) = removal_evidence(disk, name, described) {
+        if let Some(reason) = removal_evidence(disk, pod_name(name), described) {
             return Action::BecomeLost { reason };
         }
     }
     for (name, _, described) in answers.described() {
-        if let Some(action) = rollback_evidence(disk, name, described, facts) {
+        if let Some(action) = rollback_evidence(disk, pod_name(name), described, facts) {
             return action;
         }
     }
@@ -86,7 +85,10 @@ fn decide_member(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
 fn removal_evidence(disk: &Disk, name: &str, described: &Described) -> Option<String> {
     let peer = &described.disk;
     if peer.supersedes(disk.cluster) {
-        return Some(format!("{name} is of cluster {}, which replaced {}", peer.cluster, disk.cluster));
+        return Some(format!(
+            "a recovery has replaced its cluster {} by {}, as {name} reports",
+            disk.cluster, peer.cluster
+        ));
     }
     if !peer.has_identity() || peer.cluster != disk.cluster || peer.membership.contains(disk.node_id) {
         return None;
@@ -94,8 +96,8 @@ fn removal_evidence(disk: &Disk, name: &str, described: &Described) -> Option<St
     // The state keeps the newest admitted id of each ordinal. A lower id that is not a member was removed
     // with it.
     let consensus = described.consensus.as_ref()?;
-    let newest = consensus.removed.iter().find(|id| is_same_or_older(disk.node_id, **id))?;
-    Some(format!("{name} has applied that {newest} was removed from cluster {}", disk.cluster))
+    let is_removed = consensus.removed.iter().any(|id| is_same_or_older(disk.node_id, *id));
+    is_removed.then(|| format!("it was removed from the cluster, as {name} reports"))
 }
 
 /// Row 4: returns what to do if the disk is rolled back.
@@ -108,13 +110,11 @@ fn rollback_evidence(disk: &Disk, name: &str, described: &Described, facts: &Fac
     if let Some(seen) = peer.seen.get(&disk.node_id)
         && (seen.number > boot.number || (seen.number == boot.number && seen.random != boot.random))
     {
-        let heard = format!("{name} has heard of boot {} of {}", seen.number, disk.node_id);
+        let heard = format!("{name} has seen start {} of this disk", seen.number);
         return Some(if facts.takes_part {
-            Action::Stop { reason: format!("{heard}, and this is boot {}", boot.number) }
+            Action::Stop { reason: format!("{heard}, and this is start {}", boot.number) }
         } else {
-            Action::BecomeLost {
-                reason: format!("rolled back: {heard}, and this start is boot {}", boot.number),
-            }
+            Action::BecomeLost { reason: format!("rolled back: {heard}, and this is start {}", boot.number) }
         });
     }
     let mark = peer.marks.get(&disk.node_id)?;

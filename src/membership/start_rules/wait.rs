@@ -11,8 +11,8 @@ use crate::membership::values::facts::{Desired, Facts};
 use crate::membership::values::text::list;
 
 /// The hint while it is not known that a majority is lost.
-const RECOVER: &str = "first bring the missing members back. If a majority of the volumes is gone for good: setstone recover, \
-                       which can lose acknowledged writes, on the survivor that `setstone status` names";
+const RECOVER: &str = "first bring the missing members back. If a majority of the volumes is gone for good, run \
+                       `setstone recover` on the survivor that `setstone status` names. It can lose acknowledged writes";
 
 /// Returns the action of row 10: wait, with the reason.
 pub(in crate::membership) fn action(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
@@ -36,7 +36,8 @@ pub(in crate::membership) fn quorum_hint(disk: &Disk, answers: &Answers, facts: 
     let left_out: BTreeSet<_> = membership.voters().filter(|id| !may_run(*id)).map(NodeId::ordinal).collect();
     (!left_out.is_empty() && !membership.has_quorum(may_run)).then(|| {
         format!(
-            "the StatefulSet requests {range}, too few for a majority: scale it to include the ordinals {}",
+            "the StatefulSet has too few replicas ({}) for a majority: scale it to include the ordinals {}",
+            range.size,
             list(&left_out)
         )
     })

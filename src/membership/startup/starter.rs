@@ -96,7 +96,7 @@ pub struct Starter {
     /// The beginning of [`Facts::ready_for`].
     first_ready: Option<Instant>,
     no_attempt_before: Instant,
-    /// Why the disk was lost, kept until it is admitted again. A failed attempt can leave the disk blank.
+    /// The event for the admission of a lost disk. A failed attempt can leave the disk blank.
     lost: Option<String>,
     /// Why the last attempt to found or join a cluster failed.
     broke_off: Option<String>,
@@ -327,9 +327,7 @@ impl Starter {
             Action::Release => {
                 guard.close();
                 if !std::mem::replace(&mut self.takes_part, true) {
-                    let text =
-                        format!("started, and takes part as {} (start {})", disk.node_id, disk.boot.number);
-                    self.config.journal.tell(&text);
+                    self.config.journal.tell(if disk.boot.number > 1 { "restarted" } else { "started" });
                 }
                 // `Initialise` stays the newest step: `node` may not have seen it yet.
                 match self.state.borrow().step.clone() {
@@ -363,14 +361,14 @@ impl Starter {
         let (Some(leader), Some(channels)) = (peer, &self.config.channels) else { return };
         let attempt = joining::Attempt { own: &self.own, cluster, leader, answers };
         if let What::Lost { reason } = self.local.disk().what {
-            self.lost = Some(format!("the volume was lost ({reason})"));
+            self.lost = Some(format!("joined again, because the disk was lost: {reason}"));
         }
         match attempt.join(self.local.as_ref(), channels).await {
             Ok(node_id) => {
                 tracing::info!(%cluster, %node_id, "admitted");
-                let was = self.lost.take();
-                let was = was.as_deref().unwrap_or("the volume was empty");
-                self.config.journal.tell(&format!("{was}; admitted as {node_id}"));
+                self.config
+                    .journal
+                    .tell(self.lost.take().as_deref().unwrap_or("joined with an empty volume"));
                 self.prepare_lock.hold().await.close();
                 self.takes_part = true;
                 self.broke_off = None;
@@ -423,8 +421,13 @@ impl Starter {
                 self.takes_part = true;
                 self.local.set_founders_level(level);
                 tracing::info!(cluster = %prepared.cluster, cluster_level = level.0, voters = founders.len(), "founding a cluster");
-                let names: Vec<_> = founders.iter().map(|founder| &founder.name).collect();
-                self.config.journal.tell(&format!("founded cluster {} of {}", prepared.cluster, list(names)));
+                let names: Vec<_> =
+                    founders.iter().map(|founder| recovery::pod_name(&founder.name)).collect();
+                self.config.journal.tell(&format!(
+                    "founded cluster {} with {}",
+                    prepared.cluster,
+                    list(&names)
+                ));
                 self.publish(Step::Initialise(prepared), action, Remarks::default(), answers.clone());
             }
             Err(reason) => {
@@ -454,6 +457,9 @@ impl Starter {
     fn remarks(&self, disk: &Disk, answers: &Answers, facts: &Facts, led: bool) -> Remarks {
         let asked = facts.recovery.as_ref().filter(|asked| !recovery::is_done(asked, disk));
         let advice = || {
+            if let Some(swap) = recovery::misplaced(disk, answers, facts) {
+                return Some(swap);
+            }
             let cures =
                 [quorum_hint(disk, answers, facts), recovery::advice(disk, answers, facts, &self.site)];
             cures.into_iter().flatten().reduce(|scale, recover| format!("{scale}. Until then, {recover}"))

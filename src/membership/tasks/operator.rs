@@ -78,7 +78,7 @@ async fn add(
     let overtaken = || WishRefusal::NotCommitted("another member was added at the same time".into());
     let id = lead.add(adding).await.map_err(WishRefusal::Unknown)?.ok_or_else(overtaken)?;
     let what = if learner { "a learner" } else { "a member" };
-    let text = format!("{what} may join at {} as {id}", peer_urls.join(", "));
+    let text = format!("added {what} at {}; it may start now", peer_urls.join(", "));
     tracing::info!("{text}");
     journal.tell_change(&text).await;
     Ok(Granted::Added(id))

@@ -238,8 +238,7 @@ impl Reconciler {
             tracing::debug!(reason, "the desired size was not recorded; trying again");
             return;
         }
-        let was = before.map_or_else(String::new, |before| format!("; it was {before}"));
-        self.journal.tell(&format!("the StatefulSet wants {range}{was}"));
+        self.journal.tell(&explain::resize(before, range));
     }
 }
 

@@ -45,6 +45,12 @@ impl Leading {
         self.admissions.get(&ordinal).map(|admission| admission.id)
     }
 
+    /// Returns the name of a member's pod, or its id if it has published no name.
+    pub(in crate::membership) fn name(&self, id: NodeId) -> String {
+        let named = self.described.get(&id).filter(|member| !member.name.is_empty());
+        named.map_or_else(|| id.to_string(), |member| member.name.clone())
+    }
+
     /// Returns whether a member answers and has caught up.
     pub(in crate::membership) fn is_fit(&self, id: NodeId) -> bool {
         self.answering.contains(&id) && self.caught_up.contains(&id)

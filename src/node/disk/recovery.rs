@@ -9,6 +9,7 @@ use crate::error::Error;
 use crate::identity::{ClusterId, LastStop, Member, NodeId, Request};
 use crate::limits;
 use crate::membership::Held;
+use crate::mvcc::cluster::ClusterEvent;
 use crate::raft::log_store::durable;
 use crate::raft::{self, Opened};
 use crate::storage::log::{Entry, Vote};
@@ -138,7 +139,14 @@ impl LocalDisk {
         };
         self.lose("a recovery was started but not completed")?;
         let cluster = ClusterId::draw(&*self.env.random);
-        let node_id = append(&opened, self.ordinal, own).await?;
+        let text = format!(
+            "recovered with `setstone recover`: cluster {cluster} replaces {}, with the data of this member. Writes that \
+             only other members had are lost",
+            identity.cluster
+        );
+        // In the log, the event is as durable as the recovery. The random cluster id serves as its id.
+        let event = ClusterEvent::new(cluster.0, self.env.clock.unix_millis(), &own.name, &text);
+        let node_id = append(&opened, self.ordinal, own, event).await?;
         raft::cut_old_writes(&opened.log, &opened.machine, &opened.snapshots)
             .await
             .map_err(|error| not_written(&error))?;
@@ -165,13 +173,14 @@ fn not_written(error: &std::io::Error) -> Error {
     Error::Storage(error.to_string())
 }
 
-/// Appends, in a new term, a membership that consists of this disk alone, and the command that raises the
-/// revision.
-async fn append(opened: &Opened, ordinal: u16, own: Member) -> Result<NodeId, Error> {
+/// Appends, in a new term, a membership that consists of this disk alone, and the commands that raise the
+/// revision and record the `event`.
+async fn append(opened: &Opened, ordinal: u16, own: Member, event: ClusterEvent) -> Result<NodeId, Error> {
     let last = opened.on_disk().1.ok_or_else(|| Error::Disk("the log holds nothing to go on with".into()))?;
     let term = opened.log.vote().map_or(0, |vote| vote.term).max(last.term) + 1;
     let node_id = NodeId::new(ordinal, last.index + 1);
-    let payloads = raft::recovery_entries(node_id, own, limits::RECOVERY_REVISIONS).map_err(start_error)?;
+    let payloads =
+        raft::recovery_entries(node_id, own, limits::RECOVERY_REVISIONS, event).map_err(start_error)?;
     if opened.log.last().or(opened.log.purged()).is_none_or(|logged| logged.index < last.index) {
         // The snapshot is ahead of the log: the log begins after it.
         durable(|done| opened.log.purge(last, done)).await.map_err(|error| not_written(&error))?;

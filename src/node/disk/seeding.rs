@@ -31,7 +31,7 @@ impl LocalDisk {
         let common =
             self.founders_level.get().ok_or(Error::Start("the founders' level is not known".into()))?;
         let level = raft::founding_level(*common, tuning);
-        let event = self.founding_event(founding, &format!("the cluster starts at {level}"));
+        let event = self.founding_event(founding, &format!("the cluster starts at format {level}"));
         let member_ids =
             if self.replaces_etcd { MemberIds::draw(&*self.env.random) } else { MemberIds::default() };
         Ok(Founders { members: peer_nodes(&founding.voters), level, event, member_ids })

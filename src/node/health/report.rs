@@ -68,6 +68,7 @@ impl Health {
             data_outside_claim: size.data_outside_claim,
             disk: self.disk_status(),
             memory: self.memory_status(),
+            quota: self.gate.consensus().and_then(crate::raft::Consensus::quota_status),
             standby_full: self.gate.consensus().and_then(crate::raft::Consensus::standby_excess),
             times: self.gate.consensus().map(timing),
             members: members.into_iter().map(member).collect(),
@@ -120,6 +121,7 @@ impl Health {
             kind: alarm.kind.name().into(),
             member: alarm.member.to_string(),
             full_volume: machine.is_some_and(|machine| machine.full_volumes().contains(&alarm.member)),
+            quarantine: self.is_quarantine(alarm),
             text: self.describe(alarm),
         };
         let raised_alarms: Vec<_> =
@@ -143,6 +145,7 @@ impl Health {
             level: figures.level.0,
             level_held_back: led.and_then(|term| conditions.level_held_back(term)).map(Into::into),
             follows: figures.follows.map(|cluster| format!("{cluster:x}")),
+            awaits_source: figures.follows == Some(role::NO_SOURCE),
             role: machine
                 .map(|machine| conditions.succession.role_name(machine.watch_role().borrow().0).into()),
             primary: demotion.map(|it| role::describe(it.primary, &it.address)),
@@ -198,10 +201,14 @@ impl Health {
         self.disk.env.clock.unix_millis() / 1_000
     }
 
+    fn is_quarantine(&self, alarm: Alarm) -> bool {
+        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.machine().is_corrupt());
+        alarm.kind == AlarmKind::Corrupt && !stops_all
+    }
+
     /// Returns an alarm with its effect.
     fn describe(&self, alarm: Alarm) -> String {
-        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.machine().is_corrupt());
-        if alarm.kind == AlarmKind::Corrupt && !stops_all {
+        if self.is_quarantine(alarm) {
             return format!("CORRUPT of {}: that member serves no client until it is replaced", alarm.member);
         }
         alarm.to_string()

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::root_keeper::{RootKeeper, present_root};
 use crate::backups;
 use crate::error::Error;
+use crate::identity::NodeId;
 use crate::limits::{self, Threshold};
 use crate::mvcc::auth::Principal;
 use crate::mvcc::cluster::ClusterEvent;
@@ -93,6 +94,13 @@ impl Consensus {
     pub(crate) fn own_name(&self) -> String {
         let membership = self.membership().unwrap_or_default();
         membership.member(self.id()).map_or_else(String::new, |member| member.name.clone())
+    }
+
+    /// Returns the name of a member for people, or its id if it has published no name.
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
+        let membership = self.membership().unwrap_or_default();
+        let named = membership.member(id).filter(|member| !member.name.is_empty());
+        named.map_or_else(|| id.to_string(), |member| member.name.clone())
     }
 
     /// Abandons a restore that is too large for this member's volume.

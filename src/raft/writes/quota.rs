@@ -15,7 +15,7 @@ use crate::mvcc::restore::RestoreCommand;
 use crate::raft::handle::Consensus;
 use crate::raft::machine::quota_alarm;
 use crate::raft::space::headroom::Reservation;
-use crate::status::QuotaUse;
+use crate::status::{Quota, QuotaUse};
 use crate::supervisor::Task;
 
 impl Consensus {
@@ -103,6 +103,16 @@ impl Consensus {
             Err(_) if figures.is_compacting() => Err(Error::TooManyRequests),
             Err(_) => Err(Refusal::NoSpace.into()),
         }
+    }
+
+    /// Returns the quota and its use, for the status.
+    pub(crate) fn quota_status(&self) -> Option<Quota> {
+        let room = &self.inner.room;
+        Some(Quota {
+            quota_bytes: room.quota?,
+            used_bytes: self.used_bytes(),
+            compacts: room.headroom.is_enabled(),
+        })
     }
 
     /// Returns the use of the quota if the cluster follows, and this member would have no room for a write as a primary.

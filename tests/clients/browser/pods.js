@@ -310,7 +310,7 @@ const scenarios = {
     assert((await pods.ask('status')).includes(url));
     const page = await healthy(url);
     await pods.ask('restart --rolling --wait');
-    await page.getByRole('log').getByText('takes part as 0#1 (start 2)').waitFor();
+    await page.getByRole('log').getByRole('listitem').filter({ hasText: /setstone-0restarted$/ }).waitFor();
     await summary(page, /^3 of 3 pods ready/);
     await picture(page, 'playground');
     const keys = await open(/^keys page +(\S+)$/m.exec(pods.said)[1]);

@@ -7,8 +7,10 @@ use http::header::{CONTENT_TYPE, HOST};
 use http::request;
 use serde_json::Value;
 use setstone::client::Endpoint;
+use setstone::internal::problems;
 use setstone::internal::transport::http1::Requests;
-use setstone_base::status::{DutyStatus, LocatedMember, MemberStatus, Survival, Timing};
+use setstone_base::status::{DutyStatus, LocatedMember, MemberStatus, Timing};
+use setstone_mvcc::role::NO_SOURCE;
 use tokio::net::TcpStream;
 
 use crate::exit::{Exit, Failure};
@@ -112,13 +114,13 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
                 .follows
                 .iter()
                 .filter(|_| status.primary.is_none())
-                .map(|id| format!("the cluster {id}; clients can only read"))
+                .map(|id| format!("{}; clients can only read", source(id)))
                 .collect(),
         ),
         ("members", status.scale.iter().map(|line| crate::inputs::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
         ("duties", duties(&status.duties)),
-        ("may fail", status.survival.iter().map(may_fail).collect()),
+        ("survives", status.survival.iter().map(problems::survives).collect()),
     ];
     for (title, lines) in sections {
         for (place, line) in lines.iter().filter(|line| !line.is_empty()).enumerate() {
@@ -126,6 +128,15 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Names the cluster that a standby follows, given its id in hexadecimal.
+fn source(id: &str) -> String {
+    if u64::from_str_radix(id, 16) == Ok(NO_SOURCE) {
+        "no source yet".into()
+    } else {
+        format!("the cluster {id}")
+    }
 }
 
 /// Returns a line for each duty that fails or is late, and one for all others. `--json` has every row.
@@ -152,13 +163,6 @@ fn located(member: &LocatedMember) -> String {
     let role = if member.votes { "votes" } else { "does not vote" };
     let state = if member.well { "" } else { "; silent, sick or not serving" };
     format!("{}: node {node}, zone {zone}; {role}{state}", crate::printing::text::name(&member.name))
-}
-
-/// Returns the line about what the cluster survives.
-fn may_fail(survival: &Survival) -> String {
-    let [nodes, zones] =
-        [survival.nodes, survival.zones].map(|count| count.map_or("unknown".into(), |is| is.to_string()));
-    format!("members: {}, nodes: {nodes}, zones: {zones}", survival.members)
 }
 
 /// Returns the lines about a member's measurements and timeouts.
@@ -261,7 +265,7 @@ mod tests {
                 { "id": "0#1", "roundTripMillis": 400.0, "timeoutMillis": 2801.0 },
                 { "id": "1#1", "roundTripMillis": null, "timeoutMillis": 2001.0 },
             ] },
-            "scale": ["3 pods are desired, from ordinal 0 on", "nothing to change"],
+            "scale": ["desired size: 3", "nothing to change"],
             "survival": {
                 "members": 0, "nodes": 0,
                 "locations": [{ "name": "setstone-2", "location": { "node": "n1" }, "votes": true }],
@@ -278,10 +282,10 @@ mod tests {
         times      flush 600.5 ms, timeout of an election's step 2401 ms
                    0#1: round trip 400 ms, timeout 2801 ms
                    1#1: round trip unknown, timeout 2001 ms
-        members    3 pods are desired, from ordinal 0 on
+        members    desired size: 3
                    nothing to change
         locations  setstone-2: node n1, zone unknown; votes; silent, sick or not serving
-        may fail   members: 0, nodes: 0, zones: unknown
+        survives   no loss of a voter
         ");
     }
 

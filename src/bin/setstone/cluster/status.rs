@@ -17,6 +17,7 @@ use setstone_base::identity::{ClusterId, Level};
 use setstone_base::proto::status::{MemberRequest, MemberResponse};
 use setstone_base::status::{Certificate, Lag, MemberStatus, Problem, Severity};
 use setstone_client::internal;
+use setstone_mvcc::role::NO_SOURCE;
 
 use super::admin;
 use super::admin::Report;
@@ -332,11 +333,15 @@ pub(crate) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     // The problems say where the primary of a demoted cluster is.
     let is_demoted = rows.iter().any(|row| row.own.as_ref().is_ok_and(|own| own.primary.is_some()));
     if !is_demoted && let Some(source) = rows.iter().find_map(|row| row.version.as_ref()?.follows) {
-        let source = output::id(source);
-        let text = format!(
-            "The cluster follows the cluster {source}, and clients can only read from it. `setstone standby \
-             promote` closes that source and opens this cluster."
-        );
+        let text = if source == NO_SOURCE {
+            "The cluster is a standby without a source, and clients can only read from it.".into()
+        } else {
+            format!(
+                "The cluster follows the cluster {}, and clients can only read from it. `setstone standby promote` \
+                 closes that source and opens this cluster.",
+                output::id(source)
+            )
+        };
         writeln!(out, "\n{}", output::wrap(&text, width))?;
     }
     let statuses = || rows.iter().filter_map(|row| Some((&row.endpoint, row.own.as_ref().ok()?)));
