@@ -54,3 +54,31 @@ function size(bytes) {
 
 /** @type {(number: number, one: string, many?: string) => string} */
 const count = (number, one, many = one + "s") => `${number.toLocaleString("en")} ${number === 1 ? one : many}`;
+
+/** Time for which a button shows that it has copied, in milliseconds. */
+const COPIED = 2000;
+
+/**
+ * Puts a text on the clipboard, and shows the outcome at the button that was pressed.
+ * @param {HTMLElement} button
+ * @param {string} text
+ */
+async function copyFrom(button, text) {
+  // Without TLS, a page has no `navigator.clipboard`, except on its own machine.
+  const isCopied = await navigator.clipboard?.writeText(text).then(() => true, () => false) || copyByEvent(text);
+  button.dataset.outcome = isCopied ? "✓" : "failed";
+  setTimeout(() => delete button.dataset.outcome, COPIED);
+}
+
+/** @param {string} text */
+function copyByEvent(text) {
+  /** @param {ClipboardEvent} event */
+  const fill = (event) => {
+    event.clipboardData?.setData("text/plain", text);
+    event.preventDefault();
+  };
+  document.addEventListener("copy", fill);
+  const isCopied = document.execCommand("copy");
+  document.removeEventListener("copy", fill);
+  return isCopied;
+}

@@ -13,9 +13,9 @@ use http::header::{
     ACCEPT, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, VARY,
     X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use http::{HeaderMap, HeaderValue, Method, Request, Response};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 
-use super::web::http::PortKind;
+use super::web::http::{PortKind, plain};
 use crate::sha256::Sha256;
 use crate::transport::AnswerBody;
 
@@ -24,7 +24,14 @@ static PODS: LazyLock<Page> = LazyLock::new(|| {
     Page::new(
         include_str!("pods.html"),
         &[include_str!("common.css"), include_str!("pods.css")],
-        &[include_str!("common.js"), include_str!("pods.js")],
+        &[
+            include_str!("common.js"),
+            include_str!("pods/cluster.js"),
+            include_str!("pods/manual.js"),
+            include_str!("pods/problems.js"),
+            include_str!("pods/table.js"),
+            include_str!("pods/main.js"),
+        ],
     )
 });
 
@@ -54,6 +61,18 @@ static KEYS: LazyLock<Page> = LazyLock::new(|| {
         ],
     )
 });
+
+/// Declares pages of the manual by their paths in the repository.
+macro_rules! manual {
+    ($($path:literal)*) => { &[$(($path, include_str!(concat!("../../../", $path)))),*] };
+}
+
+/// The pages of the manual that problems refer to. The pods page gets them at `/?manual=PATH`, so its links work
+/// without another site, and describe this version.
+const MANUAL: &[(&str, &str)] = manual! {
+    "docs/disasters.md" "docs/encryption.md" "docs/errors.md" "docs/operating.md" "docs/reference/kubernetes.md"
+    "docs/securing.md" "docs/zones.md" "k8s/README.md"
+};
 
 /// Tags of the elements that take the styles and the scripts. They are empty in the files.
 const STYLE: &str = "<style>";
@@ -107,12 +126,25 @@ impl Page {
 
 /// Returns the page, if a browser asks this port for one.
 pub(super) fn answer<B>(port: PortKind, request: &Request<B>) -> Option<Response<AnswerBody>> {
-    let wanted =
-        request.method() == Method::GET && request.uri().path() == "/" && wants_html(request.headers());
-    wanted.then(|| match port {
+    if request.method() != Method::GET || request.uri().path() != "/" {
+        return None;
+    }
+    let asked = request.uri().query().and_then(|query| query.strip_prefix("manual="));
+    if let Some(text) = asked.filter(|_| port == PortKind::Admin).and_then(manual) {
+        return Some(plain(StatusCode::OK, "text/plain; charset=utf-8", text));
+    }
+    wants_html(request.headers()).then(|| match port {
         PortKind::Admin => PODS.response(),
         PortKind::Client => KEYS.response(),
     })
+}
+
+/// Returns a page of the manual, or for an empty path the list of them.
+fn manual(asked: &str) -> Option<Bytes> {
+    if asked.is_empty() {
+        return Some(MANUAL.iter().map(|(path, _)| *path).collect::<Vec<_>>().join("\n").into());
+    }
+    MANUAL.iter().find(|(path, _)| *path == asked).map(|(_, text)| Bytes::from(*text))
 }
 
 /// Returns whether the client asks for HTML by name. `*/*`, which most programs send, does not.
@@ -150,6 +182,23 @@ mod tests {
             ("GET", "/status", BROWSER),
         ] {
             assert!(ask(PortKind::Admin, method, uri, accept).is_none(), "{method} {uri} {accept}");
+        }
+    }
+
+    #[test]
+    fn the_admin_port_has_the_sections_that_problems_refer_to() {
+        assert!(ask(PortKind::Admin, "GET", "/?manual=docs/errors.md", "*/*").is_some());
+        assert!(ask(PortKind::Admin, "GET", "/?manual=Cargo.toml", "*/*").is_none());
+        assert!(ask(PortKind::Client, "GET", "/?manual=docs/errors.md", "*/*").is_none());
+        for step in crate::problems::Code::ALL.iter().map(|code| code.at("", "").next_step) {
+            let Some((before, after)) = step.split_once(".md") else { continue };
+            let path = format!("{}.md", before.rsplit([' ', '(']).next().unwrap());
+            // The page links only what has a folder.
+            if path.contains('/') {
+                let (_, text) = MANUAL.iter().find(|(known, _)| *known == path).expect(&step);
+                let section = after.strip_prefix(", \"").and_then(|rest| rest.split('"').next());
+                assert!(section.is_none_or(|title| text.contains(&format!("# {title}\n"))), "{step}");
+            }
         }
     }
 

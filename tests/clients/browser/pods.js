@@ -6,6 +6,7 @@
 
 const assert = require('node:assert');
 const { execFile, spawn } = require('node:child_process');
+const { randomBytes } = require('node:crypto');
 const { once } = require('node:events');
 const fs = require('node:fs');
 const net = require('node:net');
@@ -57,6 +58,7 @@ async function playground() {
   return {
     said,
     ask,
+    volumeOf: (ordinal) => path.join(/^volumes, logs +(\S+)/m.exec(said)[1], `setstone-${ordinal}`),
     pageOf: async (ordinal) => `http://${(await pod(ordinal)).address}:2381/`,
     async suspend(ordinal) {
       const { pid } = await pod(ordinal);
@@ -110,7 +112,7 @@ async function relay(target) {
 }
 
 // Starts three members, each behind a relay to its peer port, and waits until they are ready.
-async function relayedMembers() {
+async function relayedMembers(flagsOf = () => []) {
   const members = [];
   const ports = await freePorts(9);
   for (const ordinal of [0, 1, 2]) {
@@ -119,19 +121,29 @@ async function relayedMembers() {
     member.start = () => start([
       'serve', '--memory', '--exit-with-stdin', '--size-from=setting', `--name=m${ordinal}`, `--ordinal=${ordinal}`,
       `--peers=${members.map(({ link }) => link.address).join()}`, `--listen-client=${member.endpoint}`,
-      `--listen-peer=${HOST}:${peer}`, `--listen-admin=${HOST}:${admin}`,
+      `--listen-peer=${HOST}:${peer}`, `--listen-admin=${HOST}:${admin}`, ...flagsOf(ordinal),
     ]);
     members.push(member);
   }
   for (const member of members) member.process = member.start();
-  const deadline = AbortSignal.timeout(PATIENCE);
-  for (const { url } of members) {
-    while (!(await fetch(`${url}readyz`).catch(() => null))?.ok) {
-      await new Promise((resolve) => { setTimeout(resolve, 100); });
-      deadline.throwIfAborted();
-    }
-  }
+  for (const { url } of members) await ready(url);
   return members;
+}
+
+// Starts a cluster of one, and waits until it is ready.
+async function single(...flags) {
+  const [client, peer, admin] = (await freePorts(3)).map((port) => `${HOST}:${port}`);
+  start(['serve', '--memory', '--exit-with-stdin', `--listen-client=${client}`, `--listen-peer=${peer}`, `--listen-admin=${admin}`, ...flags]);
+  await ready(`http://${admin}/`);
+  return { endpoint: client, url: `http://${admin}/` };
+}
+
+async function ready(url) {
+  const deadline = AbortSignal.timeout(PATIENCE);
+  while (!(await fetch(`${url}readyz`).catch(() => null))?.ok) {
+    await new Promise((resolve) => { setTimeout(resolve, 100); });
+    deadline.throwIfAborted();
+  }
 }
 
 async function open(url) {
@@ -153,7 +165,10 @@ async function picture(page, name) {
   if (process.env.SCREENSHOTS) await page.screenshot({ path: path.join(process.env.SCREENSHOTS, `pods-${name}.png`) });
 }
 
-const summary = (page, pattern) => page.locator('#summary').filter({ hasText: pattern }).waitFor();
+const summary = (page, pattern) => page.locator('#readiness').filter({ hasText: pattern }).waitFor();
+const headline = (page, text) => page.locator('#headline').getByText(text, { exact: true }).waitFor();
+const box = (page, code) => page.locator(`#notices [data-code=${code}]`);
+const alarming = (page) => page.locator('#notices :is(.critical, .warning)');
 const row = (page, ordinal) => page.locator('#pods tr').nth(ordinal);
 const roleOf = (page, ordinal) => row(page, ordinal).locator('[data-label=Role]').textContent();
 const shows = (page, ordinal, state) => row(page, ordinal).getByText(state, { exact: true }).waitFor();
@@ -194,7 +209,7 @@ const scenarios = {
       await summary(page, 'does not answer');
       assert.strictEqual(await page.locator('.good').count(), 0);
       assert.deepStrictEqual(await page.locator('#pods td strong').allTextContents(), Array(3).fill('Unknown'));
-      assert.doesNotMatch(await page.locator('body').innerText(), /leader: |May still fail/);
+      assert.doesNotMatch(await page.locator('body').innerText(), /leader: |survives|^Clients can/m);
       assert.deepStrictEqual(await page.locator('[data-label=Role]').allTextContents(), Array(3).fill('–'));
     };
     const resume = await pods.suspend(2);
@@ -202,7 +217,7 @@ const scenarios = {
     resume();
     await summary(page, /^3 of 3 pods ready/);
     // A pod is ready before it serves again.
-    await page.waitForFunction(() => document.querySelectorAll('.good').length === 3);
+    await page.waitForFunction(() => document.querySelectorAll('#pods .good').length === 3);
     await pods.ask('delete-pod 2');
     await knowsNothing();
     await picture(page, 'own-pod-gone');
@@ -215,7 +230,7 @@ const scenarios = {
     await pods.suspend(1);
     await pods.ask('delete-volume 2');
     await pods.ask('delete-pod 2');
-    await row(page, 2).getByText(/^(blank|joining); /).waitFor({ state: 'attached' });
+    await row(page, 2).getByText(/^(blank$|joining; )/).waitFor({ state: 'attached' });
     assert.strictEqual(await roleOf(page, 2), 'not a member');
     await summary(page, 'No majority: 2 of 3 voters are missing (setstone-1, setstone-2).');
     assert.deepStrictEqual([await roleOf(page, 0), await roleOf(page, 1)], ['voter', 'voter']);
@@ -233,7 +248,7 @@ const scenarios = {
     assert.strictEqual(await roleOf(page, 2), 'not a member');
   },
 
-  async a_scale_up_is_not_critical() {
+  async a_new_pod_is_no_problem() {
     const [first, second, added] = await relayedMembers();
     const resize = (size) => command(['members', 'resize', size, '--endpoints', first.endpoint]);
     const page = await healthy(first.url);
@@ -243,13 +258,14 @@ const scenarios = {
     await once(added.process, 'exit');
     await summary(page, /^2 of 2 pods ready/);
     await resize('3');
+    await shows(page, 2, 'Not started');
+    assert.deepStrictEqual(await alarming(page).allInnerTexts(), []);
     // The new pod cannot connect, so it stays in the moment before it finds the leader.
     for (const { link } of [first, second]) link.isOpen = false;
     added.start();
-    await row(page, 2).getByText(/^leader known/).waitFor();
-    const notices = await page.locator('#notices').innerText();
-    assert.doesNotMatch(notices, /critical/);
-    assert.match(notices, /warning not_serving \(m2\): it is starting/);
+    await row(page, 2).getByText(/^no leader for \d+ s$/).waitFor();
+    await shows(page, 2, 'Starting');
+    assert.deepStrictEqual(await alarming(page).allInnerTexts(), []);
     await picture(page, 'scale-up');
     for (const { link } of [first, second]) link.isOpen = true;
     await summary(page, /^3 of 3 pods ready/);
@@ -265,8 +281,8 @@ const scenarios = {
     own.status.consensus.leader = null;
     await page.route('**/pods', (route) => route.fulfill({ json: { pods: [own], problems: [] } }));
     await shows(page, 0, 'Not ready');
-    const headline = await page.locator('#summary').textContent();
-    assert.strictEqual(headline, 'm0 is opening its disk, so the state of the other pods is unknown.');
+    const readiness = await page.locator('#readiness').textContent();
+    assert.strictEqual(readiness, 'm0 is opening its disk, so the state of the other pods is unknown.');
   },
 
   async decisions_are_in_the_order_of_their_times() {
@@ -291,16 +307,120 @@ const scenarios = {
     const pods = await playground();
     const page = await healthy(await pods.pageOf(2));
     const resumes = [await pods.suspend(0), await pods.suspend(1)];
-    const first = page.locator('#notices p').first();
-    await first.filter({ hasText: 'needs_operator' }).waitFor();
-    assert.match(await first.innerText(), /^critical needs_operator \(setstone-2\): it reaches no majority/);
-    const headline = await page.locator('#summary.bad').textContent();
-    assert.strictEqual(headline, 'No majority: 2 of 3 voters are missing (setstone-0, setstone-1).');
+    await box(page, 'needs_operator').getByText('setstone-2: it reaches no majority').waitFor();
+    assert.strictEqual(await alarming(page).count(), 1);
+    await headline(page, 'Clients cannot write, and ordinary reads fail');
+    await summary(page, 'No majority: 2 of 3 voters are missing (setstone-0, setstone-1).');
     assert.strictEqual(await page.locator('.good').count(), 0);
     await picture(page, 'no-majority');
     resumes.forEach((resume) => resume());
     await summary(page, /^3 of 3 pods ready/);
-    assert.strictEqual(await page.locator('#summary.bad').count(), 0);
+    await headline(page, 'Clients can read and write');
+  },
+
+  async a_standby_says_so() {
+    const [primary, standby] = await Promise.all([single(), single('--initial-role=standby')]);
+    const page = await open(standby.url);
+    await headline(page, 'Standby, read-only');
+    await page.getByText('It has no source yet.').waitFor();
+    const texts = [['--endpoints', standby.endpoint], ['--admin', new URL(standby.url).host]].map((at) => command(['status', ...at]));
+    assert.doesNotMatch([await page.locator('body').innerText(), ...await Promise.all(texts)].join(), /5e757|unknown (seconds|revisions)/);
+    await picture(page, 'new-standby');
+    start(['standby', 'follow', '--from', primary.endpoint, '--endpoints', standby.endpoint]);
+    const { disk } = await json(`${primary.url}status`);
+    await page.getByText(new RegExp(`^It follows the cluster ${disk.cluster.replace(/^0+/, '')}, and is \\d+ s`)).waitFor();
+  },
+
+  async a_full_store_names_its_quota_and_the_cure() {
+    const { endpoint, url } = await single('--quota-backend-bytes=1MiB', '--compact-near-quota=false');
+    const setstone = (...words) => command([...words, '--endpoints', endpoint]);
+    const page = await open(url);
+    await headline(page, 'Clients can read and write');
+    const body = JSON.stringify({ key: btoa('big/k'), value: randomBytes(200000).toString('base64') });
+    while ((await fetch(`http://${endpoint}/v3/kv/put`, { method: 'POST', body })).ok);
+    await headline(page, 'Out of space: clients can read and delete, but cannot write');
+    const full = box(page, 'no_space');
+    await full.getByText(/the store uses [\d.]+ [KM]iB of its quota of 1.0 MiB/).waitFor();
+    assert.doesNotMatch(await page.locator('body').innerText(), /\d#\d/);
+    await picture(page, 'full');
+
+    await full.getByRole('link', { name: 'A full store' }).click();
+    const section = page.getByRole('dialog').getByRole('heading', { name: 'A full store' });
+    const { y } = await section.boundingBox();
+    assert(y > 0 && y < page.viewportSize().height, String(y));
+    await picture(page, 'manual');
+    await page.keyboard.press('Escape');
+
+    // Without TLS, most addresses have no such interface.
+    await page.evaluate(() => {
+      Object.defineProperty(navigator, 'clipboard', { value: undefined });
+      addEventListener('copy', ({ clipboardData }) => { globalThis.copied = clipboardData.getData('text/plain'); });
+    });
+    for (const button of await full.getByRole('button').all()) {
+      await button.click();
+      const { revision } = (await json(`${url}status`)).consensus;
+      const line = (await page.evaluate('globalThis.copied')).replace('PREFIX', 'big/').replace('REVISION', revision);
+      await setstone(...line.split(' ').slice(1));
+    }
+    await headline(page, 'Clients can read and write');
+    await setstone('put', 'k', 'v');
+  },
+
+  async two_zones_need_a_third() {
+    const [{ url }] = await relayedMembers((ordinal) => [`--zone=${'aba'[ordinal]}`]);
+    const page = await healthy(url);
+    await box(page, 'quorum_in_one_location').getByText('Next step: add a third zone for m2, or accept the risk').waitFor();
+    await page.getByText('survives the loss of 1 member, but not of every zone').waitFor();
+    assert.deepStrictEqual(await alarming(page).evaluateAll((all) => all.map((one) => one.className)), ['notice warning']);
+    await picture(page, 'two-zones');
+  },
+
+  async swapped_volumes_are_to_be_swapped_back() {
+    const pods = await playground();
+    const url = await pods.pageOf(0);
+    const page = await healthy(url);
+    await pods.ask('swap-volumes 1 2');
+    await box(page, 'needs_operator').getByText('Next step: swap the volumes of setstone-1 and setstone-2 back').waitFor();
+    await page.waitForFunction(() => document.querySelectorAll('#notices .step').length === 1);
+    assert.doesNotMatch(JSON.stringify(await json(`${url}pods`)), /setstone recover/);
+    await picture(page, 'swapped');
+    await pods.ask('swap-volumes 1 2');
+    await summary(page, /^3 of 3 pods ready/);
+  },
+
+  async a_recovery_is_a_decision() {
+    const pods = await playground();
+    const page = await healthy(/^pods page +(\S+)$/m.exec(pods.said)[1]);
+    await pods.ask('delete-volume 1');
+    await pods.ask('delete-volume 2');
+    await pods.ask('delete-pods');
+    const advice = await box(page, 'needs_operator').locator('code', { hasText: 'setstone recover --cluster' }).first().textContent();
+    await picture(page, 'recover');
+    await command([...advice.split(' -- setstone ')[1].split(' '), '--data-dir', pods.volumeOf(0)]);
+    await summary(page, /^3 of 3 pods ready/);
+    await page.getByRole('log').getByText(/^recovered with setstone recover/).waitFor();
+    await picture(page, 'recovered');
+  },
+
+  async a_scale_up_shows_no_warning() {
+    const pods = await playground();
+    const page = await healthy(await pods.pageOf(0));
+    await page.getByText('The cluster survives the loss of 1 member, 1 node or 1 zone.').waitFor();
+    await page.evaluate(() => {
+      globalThis.seen = [];
+      const note = () => document.querySelectorAll('#notices :is(.critical, .warning)').forEach((one) => globalThis.seen.push(one.innerText));
+      new MutationObserver(note).observe(document.getElementById('notices'), { childList: true });
+    });
+    await pods.ask('scale 5 --wait');
+    await page.getByText('The cluster survives the loss of 2 members, 2 nodes or 1 zone.').waitFor();
+    assert.deepStrictEqual(await page.evaluate('globalThis.seen'), []);
+    await page.getByRole('log').getByText('replicas changed from 3 to 5').waitFor();
+    await pods.ask('delete-volume 4');
+    await pods.ask('delete-pod 4');
+    await page.getByRole('log').getByText(/^setstone-4 rejoined with a new disk( in [\d.]+ s)?; 5 voters$/).waitFor();
+    assert.doesNotMatch(await page.getByRole('log').innerText(), /\d#\d/);
+    await summary(page, /^5 of 5 pods ready/);
+    await picture(page, 'five');
   },
 
   async the_playground_prints_an_address_that_outlives_its_pods() {

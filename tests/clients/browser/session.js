@@ -75,7 +75,7 @@ const scenarios = {
     const rows = page.getByRole('row').filter({ has: page.getByRole('rowheader') });
     assert.strictEqual(await rows.count(), 3);
     assert.strictEqual(await page.getByRole('cell', { name: 'leader', exact: true }).count(), 1);
-    await page.getByText(/^May still fail: members 1,/).waitFor();
+    await page.getByText(/^The cluster survives the loss of 1 member/).waitFor();
     assert((await page.getByRole('log').getByRole('listitem').count()) > 0);
     await close(page, 'pods');
   },
@@ -86,9 +86,9 @@ const scenarios = {
     for (const host of hosts) await call(host, 'kv/range', { key: btoa('k') });
     const killed = [await control('kill-leader'), await control('kill-leader')];
     const page = await open(adminOf(hosts.find((host) => !killed.includes(host))));
-    await page.getByText('it knows no leader').waitFor();
+    await page.getByText('Clients cannot write').waitFor();
     await page.getByRole('cell', { name: /^No answer/ }).nth(1).waitFor();
-    await page.getByText('leader known').first().waitFor();
+    await page.getByText(/^no leader for \d+ s/).first().waitFor();
     assert.deepStrictEqual(await brokenWords(page), []);
     const keys = await open(`http://${hosts.find((host) => !killed.includes(host))}/#key=k`);
     await keys.getByText('The keys shown may be old').waitFor();
