@@ -43,6 +43,8 @@ static KEYS: LazyLock<Page> = LazyLock::new(|| {
         &[
             include_str!("common.js"),
             include_str!("keys/bytes.js"),
+            include_str!("keys/diff.js"),
+            include_str!("keys/draft.js"),
             include_str!("keys/calls.js"),
             include_str!("keys/places.js"),
             include_str!("keys/model.js"),
@@ -55,6 +57,8 @@ static KEYS: LazyLock<Page> = LazyLock::new(|| {
             include_str!("keys/shapes.js"),
             include_str!("keys/draw_keys.js"),
             include_str!("keys/draw_usage.js"),
+            include_str!("keys/draw_history.js"),
+            include_str!("keys/draw_editor.js"),
             include_str!("keys/draw_entry.js"),
             include_str!("keys/draw.js"),
             include_str!("keys/main.js"),

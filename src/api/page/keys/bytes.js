@@ -14,8 +14,11 @@ const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * @param {string} bytes
  */
 function toText(bytes) {
+  if (!/[\x80-\xff]/.test(bytes)) return bytes;
+  const array = new Uint8Array(bytes.length);
+  for (let at = 0; at < bytes.length; at += 1) array[at] = bytes.charCodeAt(at);
   try {
-    return utf8.decode(Uint8Array.from(bytes, (c) => c.charCodeAt(0)));
+    return utf8.decode(array);
   } catch {
     return null;
   }
@@ -38,16 +41,34 @@ const toPlainText = (bytes) => (/[\x00-\x08\x0b\x0c\x0e-\x1f]/.test(bytes) ? nul
 /** @param {string} c */
 const hexOf = (c) => c.charCodeAt(0).toString(16).padStart(2, "0");
 
+/** Characters without a shape of their own, and those that look like a space, a hyphen, a slash or a backslash. */
+const UNCLEAR = /(?![ -~])[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2010-\u2013\u2212\u2044\u2215\u2216\u2800\ufffd]/gu;
+/** Words whose only letters beyond ASCII are Cyrillic or Greek ones that look like Latin ones. */
+const LATIN_LOOKING = /(?<!\p{L})[A-Za-z\u0391\u0392\u0395-\u0397\u0399\u039a\u039c\u039d\u039f\u03a1\u03a4\u03a5\u03a7\u03bf\u0405\u0406\u0408\u0410\u0412\u0415\u041a\u041c-\u041e\u0420-\u0422\u0425\u0430\u0435\u043e\u0440\u0441\u0443\u0445\u0455\u0456\u0458]+(?!\p{L})/gu;
+
+/** @param {string} c a character beyond ASCII, or a control character */
+function escapeOf(c) {
+  const code = c.codePointAt(0) ?? 0;
+  if (code < 0x80) return visible(c);
+  return code > 0xffff ? `\\u{${code.toString(16)}}` : "\\u" + code.toString(16).padStart(4, "0");
+}
+
 /**
- * Returns a key in one line, in which every byte can be seen.
+ * Returns a key in one line. What could be taken for another key is escaped, and so is the backslash.
  * @param {string} key
  */
 function nameOf(key) {
+  // A space can be seen only between two other characters of a name.
+  const marked = key.replaceAll("\\", "\\\\").replace(/(?<![^ /]) | (?![^ /])/g, "\\x20");
   // Most keys need no decoding, and each drawing names hundreds of them.
-  if (/^[ -~]*$/.test(key)) return key;
-  const text = toText(key);
-  if (text !== null) return visible(text);
-  return key.replace(/[^ -~]/g, (c) => "\\x" + hexOf(c));
+  if (/^[ -~]*$/.test(marked)) return marked;
+  const text = toText(marked);
+  if (text === null) return marked.replace(/[^ -~]/g, (c) => "\\x" + hexOf(c));
+  const escaped = (/** @type {string} */ part) => part.replace(/[^ -~]/gu, escapeOf);
+  // Its composed form would look the same.
+  if (text !== text.normalize("NFC")) return escaped(text);
+  const isVariant = (/** @type {string} */ c) => /^[A-Za-z]+$/.test(c.normalize("NFKC"));
+  return text.replace(LATIN_LOOKING, escaped).replace(UNCLEAR, escapeOf).replace(/[^ -~]/gu, (c) => (isVariant(c) ? escapeOf(c) : c));
 }
 
 /**
@@ -82,33 +103,49 @@ function fromHex(text) {
   return digits.replace(/../g, (pair) => String.fromCharCode(parseInt(pair, 16)));
 }
 
+/** A token of JSON, with the space before it. Any text consists of these, and of the space at its end. */
+const TOKEN = /([ \t\r\n]*)("[^"\\\n]*(?:\\[^\n][^"\\\n]*)*"|[{}[\],:"]|[^ \t\r\n{}[\],:"]+)/gy;
+
 /**
- * Returns JSON with line ends and indents, or null if the text is not JSON. Keeps numbers as they are written.
+ * Returns why a text is not valid JSON, or null if it is.
+ * @param {string} text
+ */
+function jsonError(text) {
+  try {
+    JSON.parse(text);
+    return null;
+  } catch (error) {
+    return visible(error instanceof Error ? error.message : "");
+  }
+}
+
+/**
+ * Returns whether a text is an object or an array in JSON.
+ * @param {string | null} text
+ * @returns {boolean}
+ */
+const isJson = (text) => text !== null && /^\s*[[{]/.test(text) && jsonError(text) === null;
+
+/**
+ * Returns valid JSON with line ends and indents. Keeps numbers and strings as they are written.
  * @param {string} text
  */
 function indented(text) {
-  try {
-    JSON.parse(text);
-  } catch {
-    return null;
-  }
   let depth = 0;
   const line = () => "\n" + "  ".repeat(Math.min(depth, DEEPEST_INDENT));
-  const tokens = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\],:]|[^\s{}[\],:"]+/g) ?? [];
-  return tokens.map((token, place) => {
-    const isEmpty = "{[".includes(tokens[place - 1] ?? " ");
+  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {
     switch (token) {
       case "{": case "[":
         depth += 1;
-        return "}]".includes(tokens[place + 1]) ? token : token + line();
+        return token + line();
       case "}": case "]":
         depth -= 1;
-        return isEmpty ? token : line() + token;
+        return line() + token;
       case ",": return token + line();
       case ":": return ": ";
-      default: return token;
+      default: return token.startsWith('"') ? token : token.replace(/\s+/, "");
     }
-  }).join("");
+  });
 }
 
 /**

@@ -17,17 +17,13 @@ class Failure extends Error {
 
   /** Whether the member asks who calls: there are users, and the token is missing, expired or outdated. */
   get needsLogin() {
-    return this.code === CODE.unauthenticated || /^(user name is empty|revision of auth store is old)/.test(this.message);
+    // A watch that is canceled has no code.
+    return this.code === CODE.unauthenticated || /^(invalid auth token|user name is empty|revision of auth store is old)/.test(this.message);
   }
 
   /** Whether the user lacks a permission. */
   get isDenied() {
     return this.code === CODE.denied && this.message.startsWith("permission denied");
-  }
-
-  /** Whether a standby has refused a linearizable read. */
-  get isOfStandby() {
-    return this.code === CODE.precondition && this.message.includes("--serializable");
   }
 
   get isCompacted() {

@@ -13,15 +13,23 @@ function draw() {
       !login && linkShape(session),
       !login && session.user !== null && button("Log out", logOut, { id: "logout" })),
     outage && h("p", { id: "outage", class: "notice", role: "alert" }, outage),
-    h("main", { "data-open": Boolean(title) }, content));
+    !login && session.isStandby && h("p", { id: "standby", class: "hint" }, "This cluster is a standby. It is read-only, and its copy may be old."),
+    !login && websocketHint(session.link),
+    h("main", { "data-open": !login && Boolean(session.entry ?? session.editor) }, content));
   patch(byId("page") ?? document.body, children);
   document.title = `Setstone: ${title ?? "keys"}`;
 
   if (treeHadFocus && document.activeElement === document.body) model.focus ??= "tree-stop";
-  const focused = model.focus && byId(model.focus);
-  if (focused) focused.focus();
+  if (model.focus) {
+    // A field would scroll to the end of a long value.
+    if (model.focus === "edited") document.querySelector("textarea")?.setSelectionRange(0, 0);
+    // A narrow window shows either the tree or the key.
+    [model.focus, "entry-title", "tree-stop"].map(byId).find((element) => element?.checkVisibility())?.focus();
+  } else if (document.activeElement?.checkVisibility() === false) {
+    byId("entry-title")?.focus();
+  }
   if (content) model.focus = null;
-  if (session.revealsEntry && session.entry?.history && ![...session.folders.values()].some(lacksItems)) {
+  if (session.revealsEntry && session.spans && (!session.entry || session.entry.history) && ![...session.folders.values()].some(lacksItems)) {
     session.revealsEntry = false;
     document.querySelector("#tree [aria-selected]")?.scrollIntoView({ block: "nearest" });
   }
@@ -45,6 +53,18 @@ function linkShape({ link, spans }) {
   const isDoubtful = link.state === "live" && model.outage !== "";
   const properties = { id: "link", role: "status", class: isDoubtful ? "connecting" : link.state, "data-transport": link.transport };
   return h("p", properties, isDoubtful ? "Connected" : texts[link.state]);
+}
+
+/**
+ * Says what to set if only the websocket fails. A browser does not tell a page why it did. Chromium sends no
+ * `Sec-Fetch-Site` with it, so behind a proxy that changes the host, the member takes it for that of another site.
+ * @param {Link} link
+ */
+function websocketHint({ state, transport }) {
+  return state === "live" && transport === "fetch" && h("details", { id: "fallback", class: "hint", open: true },
+    h("summary", {}, "The websocket did not open, so this tab follows changes only while it is visible."),
+    "A proxy must pass the Upgrade header, and keep the Host header. If it changes the host, start the members with ",
+    h("code", {}, `--cors ${location.origin}`), ".");
 }
 
 /** @param {Login} login */

@@ -1,5 +1,5 @@
 
-// Shapes of the right side: the open key, and the editor.
+// Shapes of the right side: the open folder or key.
 
 /** Number of bytes that a hex dump shows at most. */
 const DUMPED = 1 << 16;
@@ -9,6 +9,22 @@ const DUMPED = 1 << 16;
 /** @type {WeakMap<Change, Renderings>} A value may have a megabyte, and the page is drawn five times a second. */
 const renderings = new WeakMap();
 
+/** Returns whether a value has line ends, and all are CRLF. */
+const hasCrlf = (/** @type {string} */ value) => value.includes("\r\n") && !/\r(?!\n)|(?<!\r)\n/.test(value);
+
+/**
+ * @param {string} value
+ * @param {Form} form one that the value has
+ */
+function render(value, form) {
+  const rest = value.length - DUMPED;
+  if (form === "hex") return hexDump(value.slice(0, DUMPED)) + (rest > 0 ? `\n… and ${count(rest, "byte")} more` : "");
+  const text = toText(value) ?? "";
+  const laidOut = form === "json" ? indented(text) : hasCrlf(value) ? text.replaceAll("\r\n", "\n") : text;
+  // Line ends and tabs may format the text. Whatever else cannot be seen is escaped.
+  return laidOut.replace(HIDDEN, (c) => (c === "\n" || c === "\t" ? c : visible(c)));
+}
+
 /**
  * Returns a value as text, in the wanted form if it has that.
  * @param {Change} pair
@@ -17,40 +33,77 @@ const renderings = new WeakMap();
 function rendered(pair, wanted) {
   let known = renderings.get(pair);
   if (!known) {
-    const text = toText(pair.value);
-    const json = text !== null && /^\s*[[{]/.test(text) ? indented(text) : null;
-    const rest = pair.value.length - DUMPED;
-    /** @type {Renderings["texts"]} */
-    const texts = { hex: hexDump(pair.value.slice(0, DUMPED)) + (rest > 0 ? `\n… and ${count(rest, "byte")} more` : "") };
-    // Line ends and tabs may format the text. Whatever else cannot be seen is escaped.
-    if (text !== null) texts.text = text.replace(/[^\n\t]+/g, visible);
-    if (json !== null) texts.json = json.replace(/[^\n\t]+/g, visible);
-    const usual = json !== null ? "json" : toPlainText(pair.value) !== null ? "text" : "hex";
-    known = { forms: /** @type {Form[]} */ (Object.keys(texts)), usual, texts };
+    const usual = usualForm(pair.value);
+    known = { forms: FORMS.slice(usual === "json" ? 0 : toText(pair.value) === null ? 2 : 1), usual, texts: {} };
     renderings.set(pair, known);
   }
   const form = wanted && known.forms.includes(wanted) ? wanted : known.usual;
-  return { form, forms: known.forms, text: known.texts[form] ?? "" };
+  return { form, forms: known.forms, text: known.texts[form] ??= render(pair.value, form) };
+}
+
+/** Number of characters of a piece of a long text. The browser lays out only the pieces in view. */
+const PIECE = 1 << 14;
+
+/**
+ * Returns a text, and a long one in pieces.
+ * @param {string} text
+ * @returns {Shape[]}
+ */
+function textShapes(text) {
+  if (text.length <= 4 * PIECE) return [text];
+  const pieces = [];
+  for (let at = 0; at < text.length;) {
+    const part = text.slice(at, at + PIECE);
+    // A piece ends after a line if it can, and never within a character.
+    const piece = at + PIECE >= text.length ? part : part.slice(0, part.lastIndexOf("\n") + 1) || part.replace(/[\ud800-\udbff]$/, "");
+    pieces.push(h("span", { key: String(pieces.length), class: "piece" }, piece));
+    at += piece.length;
+  }
+  return pieces;
 }
 
 /** @param {Session} session */
-function titleOf({ entry, editor }) {
+function titleOf({ entry, editor, folder }) {
   if (editor && editor.newKey !== null) return "New key";
-  return entry && nameOf(entry.key);
+  return nameOf(entry?.key ?? folder) || null;
 }
 
 /** @param {Session} session */
 function entryShape(session) {
-  const { entry, editor } = session;
+  const { entry, editor, folder } = session;
   const title = titleOf(session);
   if (!title) return h("p", { id: "no-entry", class: "quiet" }, "Choose a key to see its value and its history.");
-  return h("section", { id: "entry", "aria-labelledby": "entry-title" },
-    button("Back to the keys", () => visit(""), { id: "back" }),
-    h("h2", { id: "entry-title", class: "code", tabindex: "-1" }, title),
-    session.isStandby && h("p", { key: "standby", class: "hint" }, "This cluster is a standby. Its copy may be old."),
-    failureLine(entry?.job, "the key"),
-    editor ? editorShape(session, editor) : entry && viewShape(session, entry),
+  const isFolder = !entry && !editor;
+  return h("section", { id: "entry", class: isFolder && "folder", "aria-labelledby": "entry-title" },
+    h("div", { id: "pane", class: editor !== null && "editing" },
+      button("Back to the keys", () => visit(placeOf(folder, "folder")), { id: "back" }),
+      breadcrumbsShape(foldersOf(folder).filter((prefix) => !isFolder || prefix !== folder)),
+      h("div", { id: "heading" },
+        h("h2", { id: "entry-title", class: "code", tabindex: "-1" }, title),
+        !editor && copyButton(entry ? "Copy key" : "Copy prefix", entry?.key ?? folder, nameOf)),
+      failureLine(entry?.job, "the key"),
+      editor ? editorShape(session, editor) : entry ? viewShape(session, entry) : folderShape(session.folders.get(folder))),
     entry?.history && historyShape(entry, entry.history, editor !== null));
+}
+
+/** @param {string[]} prefixes */
+function breadcrumbsShape(prefixes) {
+  const links = prefixes.map((prefix, at) => linkTo(itemName(prefixes[at - 1] ?? "", prefix), placeOf(prefix, "folder")));
+  return h("nav", { id: "breadcrumbs", "aria-label": "Breadcrumbs" }, h("ol", {}, [linkTo("All keys", ""), ...links].map((link) => h("li", {}, link))));
+}
+
+/** @param {Folder | undefined} folder */
+function folderShape(folder) {
+  if (!folder) return null;
+  const { prefix, items } = folder;
+  const readOn = () => {
+    folder.wanted = items.length + ITEMS;
+  };
+  return h("div", { id: "contents" },
+    h("ul", { class: "code" }, items.map(({ start, isFolder }) => (
+      h("li", { key: start }, linkTo(itemName(prefix, start), placeOf(start, isFolder ? "folder" : "key")))
+    ))),
+    isReadWhole(folder) ? items.length === 0 && h("p", { class: "quiet" }, "This folder has no keys.") : !lacksItems(folder) && button("Show more", readOn));
 }
 
 /** @param {Entry} entry */
@@ -59,10 +112,24 @@ function messageOf({ current, history, chosen, deletion, note }) {
   if (deletion === "sending") return "Deleting …";
   if (note) return note;
   if (chosen && current !== undefined) {
-    return `This is the older revision ${chosen.revision}. ${current ? `The current one is ${current.revision}.` : "The key was deleted since."}`;
+    const isCompacted = history?.isComplete && history.changes.every(({ revision }) => revision !== chosen.revision);
+    const since = current ? `The current one is ${current.revision}.` : "The key was deleted since.";
+    return `This is the older revision ${chosen.revision}${isCompacted ? ", which the store no longer has" : ""}. ${since}`;
   }
   if (current !== null) return "";
   return history?.changes.length ? "There is no such key any more." : "There is no such key.";
+}
+
+/**
+ * Returns the line with the outcome of the last action, or with what is special about the key.
+ * @param {Entry} entry
+ */
+function messageShape(entry) {
+  const { saved, current } = entry;
+  const text = messageOf(entry);
+  if (text || !saved) return h("p", { id: "message", class: "hint", role: "status" }, text);
+  const since = current?.revision === saved ? "" : " The key has changed since.";
+  return h("p", { id: "message", class: since ? "hint" : "hint saved", role: "status" }, `Saved as revision ${saved}.${since}`);
 }
 
 /**
@@ -70,181 +137,45 @@ function messageOf({ current, history, chosen, deletion, note }) {
  * @param {Entry} entry
  */
 function viewShape(session, entry) {
-  const { current, chosen } = entry;
+  const { current, chosen, against } = entry;
   const pair = chosen ?? current;
-  const message = h("p", { id: "message", class: "hint", role: "status" }, messageOf(entry));
-  if (!pair) return h("div", { id: "view" }, message);
-  const { form, forms, text } = rendered(pair, entry.form);
-  const facts = [
-    ["Revision", `${pair.revision}, version ${pair.version}, created at ${pair.created}`],
-    ["Size", count(pair.value.length, "byte")],
-    ...(pair.lease ? [["Lease", `${BigInt.asUintN(64, pair.lease).toString(16)}${lifeText(entry.leases.get(pair.lease))}`]] : []),
-  ];
+  const isWritable = mayWrite(session, entry.key);
   const edit = () => {
-    session.editor = newEditor(current ?? null, pair);
+    session.editor = newEditor(current ?? null, pair ?? null);
+    entry.saved = 0n;
     model.focus = "edited";
   };
-  const group = { name: "forms", legend: "Show the value as", enabled: forms, chosen: form };
+  if (!pair) return h("div", { id: "view" }, messageShape(entry), current === null && isWritable && button("Create", edit));
+  const { form, forms, text } = rendered(pair, entry.form);
+  /** @type {[string, ...Part[]][]} */
+  const facts = [
+    ["Revision", `${pair.revision}, version ${pair.version}, created at ${pair.created}`],
+    ["Size", count(pair.value.length, "byte"), form === "text" && hasCrlf(pair.value) && ", with CRLF line ends"],
+  ];
+  if (pair.lease) facts.push(["Lease", BigInt.asUintN(64, pair.lease).toString(16), ...lifeShapes(entry.leases.get(pair.lease))]);
+  const choose = (/** @type {Form} */ wanted) => {
+    entry.form = wanted;
+  };
   return h("div", { id: "view" },
-    message,
-    h("dl", { id: "facts" }, facts.flatMap(([name, fact]) => [h("dt", {}, name), h("dd", {}, fact)])),
-    formChoice({ ...group, forms: ["json", "text", "hex"] }, (wanted) => {
-      entry.form = wanted;
-    }),
-    h("pre", { id: "value", tabindex: "0", "aria-label": "Value" }, text),
-    h("p", { id: "actions", class: "buttons" },
-      button("Edit", edit),
-      !chosen && button("Delete", () => remove(session, entry, pair), { class: "danger" })));
-}
-
-/** @param {Lease | undefined} lease */
-function lifeText(lease) {
-  const life = lease?.life ?? "unknown";
-  if (life === "unknown") return "";
-  if (life === "gone") return ": has ended";
-  const until = life.until.toDateString() === new Date().toDateString() ? life.until.toLocaleTimeString() : life.until.toLocaleString();
-  return `: ${life.granted} s, until ${until} unless it is renewed`;
+    messageShape(entry),
+    h("dl", { id: "facts" }, facts.flatMap(([name, ...fact]) => [h("dt", {}, name), h("dd", {}, fact)])),
+    h("div", { id: "actions", class: "toolbar" },
+      isWritable && button("Edit", edit),
+      copyButton("Copy value", pair.value, toHex),
+      isWritable && !chosen && button("Delete", () => remove(session, entry, pair), { class: "danger" }),
+      comparisonChoice(entry, pair),
+      formChoice({ name: "forms", legend: "Show the value as", enabled: forms, chosen: form }, choose)),
+    against && against.revision !== pair.revision
+      ? differenceShape([pair, against], form)
+      : h("pre", { id: "value", tabindex: "0", "aria-label": "Value" }, textShapes(text)));
 }
 
 /**
- * @param {Entry} entry
- * @param {Revisions} history
- * @param {boolean} isEditing
+ * @param {Lease | undefined} lease
+ * @returns {Part[]}
  */
-function historyShape(entry, history, isEditing) {
-  const { changes, newer, isComplete } = history;
-  if (changes.length === 0 && isComplete) return null;
-  const shown = entry.chosen ?? entry.current;
-  const rows = changes.map((change) => {
-    const key = String(change.revision);
-    if (change.version === 0) return h("li", { key, class: "quiet" }, `Revision ${key}: deleted`);
-    const label = `Revision ${key}: ${count(change.value.length, "byte")}`;
-    // The editor hides the view, so the values open in place.
-    if (isEditing) return h("li", { key }, h("details", {}, h("summary", {}, label), h("pre", {}, startOfValue(change))));
-    const choose = () => {
-      entry.chosen = change.revision === entry.current?.revision ? null : change;
-    };
-    return h("li", { key }, button(label, choose, { class: "link", "aria-current": change.revision === shown?.revision && "true" }));
-  });
-  const readAgain = () => {
-    entry.history = null;
-    entry.chosen = null;
-  };
-  const readOn = () => {
-    if (!lacksRevisions(history)) history.wanted = changes.length + REVISIONS;
-  };
-  return h("div", { id: "past" },
-    h("h3", {}, "History"),
-    newer > 0 && h("p", { key: "newer" }, button(`Show ${count(newer, "newer revision")}`, readAgain, { key: "newer", class: "link" })),
-    h("ol", { id: "history" }, rows),
-    failureLine(history.job, "older revisions"),
-    isComplete
-      ? h("p", { key: "complete", class: "quiet" }, "These are all revisions that the store still has.")
-      : button("Show older revisions", readOn, { id: "older", "aria-busy": String(lacksRevisions(history)) }));
-}
-
-/** Number of bytes of each revision that the editor shows below it. */
-const PREVIEWED = 1000;
-
-/** @param {Change} change */
-const startOfValue = ({ value }) => nameOf(value.slice(0, PREVIEWED)) + (value.length > PREVIEWED ? " …" : "");
-
-/**
- * @param {Session} session
- * @param {Editor} editor
- */
-function editorShape(session, editor) {
-  const { entry } = session;
-  const { newKey, base, write, notation } = editor;
-  const field = { class: "code", autocomplete: "off", spellcheck: "false", readonly: write !== null };
-  /** @type {(take: (text: string) => void) => (event: { target: HTMLInputElement }) => void} */
-  const typed = (take) => ({ target }) => {
-    take(target.value);
-    editor.note = "";
-  };
-  const rename = typed((text) => {
-    editor.newKey = text;
-    session.entry = null;
-  });
-  const cancel = () => {
-    if (newKey !== null) return visit("");
-    if (!mayDropEdit(session)) return;
-    session.editor = null;
-    model.focus = "entry-title";
-  };
-  const isConflict = entry !== null && hasConflict(entry, editor);
-  const hasTtl = newKey !== null || (isConflict ? !entry.current && !survivingLease(entry, editor) : !base);
-  const forms = /** @type {Editor["notation"][]} */ (["text", "hex"]);
-  const group = { name: "notation", legend: "Edit the value as", forms, enabled: write ? [] : forms, chosen: notation };
-  const oldRevision = oldRevisionText(editor);
-  const onsubmit = () => {
-    if (isConflict) editor.note = "Not saved.";
-    else save(session, editor, base);
-  };
-  return h("form", { id: "editor", onsubmit },
-    oldRevision && h("p", { key: "old", class: "hint" }, oldRevision),
-    newKey !== null && h("label", { key: "key" }, "Key", h("input", { id: "new-key", name: "key", ...field, value: newKey, oninput: rename })),
-    h("div", { class: "heading" }, h("label", { for: "edited" }, "Value"), formChoice(group, (form) => switchNotation(editor, form))),
-    h("textarea", { id: "edited", name: "value", rows: "8", ...field, value: editor.text, oninput: typed((text) => { editor.text = text; }) }),
-    hasTtl && h("label", { key: "ttl" }, "TTL in seconds", h("input", {
-      id: "ttl", ...field, inputmode: "numeric", placeholder: "none", value: editor.ttl, oninput: typed((text) => { editor.ttl = text; }),
-    })),
-    h("p", { key: "buttons", class: "buttons" },
-      h("button", { class: "primary", "aria-busy": String(write?.isSending === true) }, "Save"),
-      button("Cancel", cancel, { id: "cancel" })),
-    h("p", { id: "message", class: write?.isSending ? "quiet" : "notice", role: "status" }, saveText(editor)),
-    isConflict && conflictShape(session, entry, editor));
-}
-
-/** @param {Editor} editor */
-function oldRevisionText({ base, source }) {
-  if (!source || source.revision === base?.revision) return "";
-  const effect = base ? `Save replaces the current revision ${base.revision}.` : "Save creates the deleted key again.";
-  const lease = !base && source.lease ? " It gets a lease only if you give a TTL." : "";
-  return `You are editing the value of the older revision ${source.revision}. ${effect}${lease}`;
-}
-
-/** @param {Editor} editor */
-function saveText({ write, note }) {
-  if (!write) return note;
-  if (write.isSending) return "Saving …";
-  return `It is unknown whether the value was saved: the answer was lost. Save repeats the same write, which is safe. ${note}`;
-}
-
-/**
- * Returns the lease that the edited key had, unless it is known to be gone; otherwise 0.
- * @param {Entry} entry
- * @param {Editor} editor
- */
-const survivingLease = (entry, { base }) => (base && entry.leases.get(base.lease)?.life !== "gone" ? base.lease : 0n);
-
-/**
- * Returns what another client has done to the key, and the act that overrides it. It stands below Save, so that it
- * never appears under the pointer.
- * @param {Session} session
- * @param {Entry} entry
- * @param {Editor} editor
- */
-function conflictShape(session, entry, editor) {
-  const { current } = entry;
-  const { base, notation } = editor;
-  const frame = { id: "conflict", class: "notice" };
-  if (current) {
-    const what = base ? "The key has changed since you opened it." : "The key exists already.";
-    const changesLease = editor.newKey === null ? current.lease !== (base?.lease ?? 0n) : current.lease !== 0n;
-    const kept = current.lease ? "It has another lease now, which it keeps." : "It has no lease any more.";
-    // Each revision gets a new button, so a click that began on the last one does nothing.
-    const overwriting = { key: String(current.revision), class: "danger" };
-    return h("div", frame,
-      h("p", { role: "alert" }, what, changesLease && ` ${editor.newKey === null ? kept : "Overwriting detaches it from its lease."}`),
-      h("p", { key: "label" }, `Its value at revision ${current.revision}:`),
-      h("pre", { id: "theirs", tabindex: "0" }, rendered(current, notation).text),
-      button("Overwrite with my value", () => save(session, editor, current), overwriting));
-  }
-  const lease = survivingLease(entry, editor);
-  const isLeaseGone = Boolean(base?.lease) && !lease;
-  const how = lease ? " with its lease" : editor.ttl.trim() ? " with a new lease" : isLeaseGone ? " without a lease" : "";
-  return h("div", frame,
-    h("p", { role: "alert" }, isLeaseGone ? "The key and its lease are gone." : "The key was deleted since you opened it."),
-    button("Create it again" + how, () => save(session, editor, null, lease), { class: "danger" }));
+function lifeShapes(lease) {
+  if (!lease?.at || lease.life === "unknown") return [];
+  if (lease.life === "gone") return [": has ended"];
+  return [`: ${lease.life.granted} s, of which ${lease.life.left} s were left at ${timeText(lease.at)}. `, repeatButton("Ask again", [lease])];
 }

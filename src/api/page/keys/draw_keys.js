@@ -18,18 +18,24 @@ function keysShape(session) {
     h("form", { id: "search", role: "search", onsubmit: find },
       h("input", { id: "find", "aria-label": "Find keys that contain", ...field, value: session.findText, oninput }),
       h("button", {}, "Find"),
-      button("New key", () => visit(NEW_KEY))),
-    spans && permissionsShape(spans),
+      mayWrite(session, "", END) && button("New key", () => visit(placeOf(session.folder, "new")))),
+    spans && permissionsShape(spans, session.writable),
     usageShape(session),
     failureLine(failed?.job, "the keys"),
     search ? matchesShape(session, search) : treeShape(session));
 }
 
-/** @param {Span[]} spans */
-function permissionsShape(spans) {
+/**
+ * @param {Span[]} spans
+ * @param {Range[] | null} writable
+ */
+function permissionsShape(spans, writable) {
   if (spans.length === 0) return h("p", { id: "permitted" }, "You may read no keys. Ask an administrator for a role that permits it.");
-  if (spans[0].from === "\0" && spans[0].end === END) return null;
+  /** @type {(range: Range | undefined) => boolean} */
+  const isAll = (range) => range?.from === "\0" && range.end === END;
+  if (isAll(spans[0]) && (!writable || isAll(writable[0]))) return null;
   const names = spans.map(({ from, end }) => {
+    if (isAll({ from, end })) return "all keys";
     if (end === from + "\0") return nameOf(from);
     if (end === endOf(from)) return nameOf(from) + "*";
     return end === END ? `from ${nameOf(from)} on` : `from ${nameOf(from)} to before ${nameOf(end)}`;
@@ -53,7 +59,7 @@ function matchesShape(session, search) {
     failureLine(search.job, "further keys"),
     h("ul", {}, matches.map((key) => {
       const properties = { class: "code", "aria-current": key === session.entry?.key && "true" };
-      return h("li", { key }, button(nameOf(key), () => visit(placeOf(key)), properties));
+      return h("li", { key }, button(nameOf(key), () => visit(placeOf(key), true), properties));
     })),
     next !== END && !isSearching(search) && button("Search on", () => {
       search.wanted = matches.length + MATCHES;
@@ -63,8 +69,14 @@ function matchesShape(session, search) {
 /** @param {Row} row */
 function rowName({ kind, start, parent }) {
   if (kind === "more") return lacksItems(parent) ? "Reading …" : "Show more …";
-  return nameOf(start.slice(parent.prefix.length)) || "(the name of the folder)";
+  return itemName(parent.prefix, start);
 }
+
+/**
+ * Returns the name of a key or a folder within its parent.
+ * @type {(prefix: string, start: string) => string}
+ */
+const itemName = (prefix, start) => nameOf(start.slice(prefix.length)) || "(the name of the folder)";
 
 /** @param {Session} session */
 function treeShape(session) {
@@ -72,20 +84,21 @@ function treeShape(session) {
   if (session.spans?.length === 0) return null;
   if (rows.length === 0) return h("p", { key: "empty", class: "quiet" }, "There are no keys.");
   const { cursor } = session;
+  const selected = session.entry ? `key ${session.entry.key}` : `folder ${session.folder}`;
   const stop = rows.find((row) => row.id === cursor?.id) ?? rows.find((row) => row.start >= (cursor?.start ?? "")) ?? rows.at(-1);
   return h("ul", { id: "tree", role: "tree", "aria-label": "Keys" }, rows.map((row, place) => {
     const name = rowName(row);
     return h("li", {
       key: row.id,
       id: row === stop && "tree-stop",
-      class: row.kind,
+      class: row.start === row.parent.prefix ? "quiet" : row.kind,
       role: "treeitem",
       tabindex: row === stop ? "0" : "-1",
       style: `padding-left: ${2 + row.depth}rem`,
       "aria-label": name,
       "aria-level": String(row.depth + 1),
       "aria-expanded": row.kind === "folder" && String(session.folders.has(row.start)),
-      "aria-selected": row.kind === "key" && row.start === session.entry?.key && "true",
+      "aria-selected": row.id === selected && "true",
       onclick: () => activate(session, row),
       onkeydown: (event) => onTreeKey(session, rows, place, event),
     }, name);
@@ -100,9 +113,22 @@ function treeShape(session) {
 function activate(session, { id, kind, start, parent }) {
   // "Show more" leaves the cursor at the first new row.
   session.cursor = { id: kind === "more" ? "" : id, start };
-  if (kind === "folder") toggleFolder(session, start);
-  else if (kind === "more") parent.wanted = parent.items.length + ITEMS;
-  else visit(placeOf(start));
+  if (kind === "more") parent.wanted = parent.items.length + ITEMS;
+  else if (kind === "key") visit(placeOf(start), true);
+  // The user may look around while the editor stays open.
+  else if (session.folders.has(start) || session.editor) foldOrUnfold(session, start);
+  else visit(placeOf(start, "folder"), true);
+}
+
+/**
+ * Opens or closes a folder of the tree. If that hides the folder that is shown, shows its parent.
+ * @param {Session} session
+ * @param {string} prefix
+ */
+function foldOrUnfold(session, prefix) {
+  toggleFolder(session, prefix);
+  const isHidden = !session.entry && !session.editor && !session.folders.has(session.folder);
+  if (isHidden) visit(placeOf(foldersOf(prefix).at(-2) ?? "", "folder"), true);
 }
 
 /**
@@ -127,8 +153,8 @@ function onTreeKey(session, rows, place, event) {
     ArrowUp: () => moveTo(rows[place - 1]),
     Home: () => moveTo(rows[0]),
     End: () => moveTo(rows.at(-1)),
-    ArrowRight: () => (isOpen ? moveTo(rows[place + 1]) : row.kind === "folder" && press()),
-    ArrowLeft: () => (isOpen ? press() : moveTo(rows.slice(0, place).findLast(({ depth }) => depth < row.depth))),
+    ArrowRight: () => (isOpen ? moveTo(rows[place + 1]) : row.kind === "folder" && foldOrUnfold(session, row.start)),
+    ArrowLeft: () => (isOpen ? foldOrUnfold(session, row.start) : moveTo(rows.slice(0, place).findLast(({ depth }) => depth < row.depth))),
     Enter: press,
     " ": press,
   };

@@ -1,5 +1,5 @@
 
-// Shapes of "What fills the store". A folder is read each time that it is opened.
+// Shapes of "What fills the store". A folder is read when it is opened, and shown with the time of that.
 
 /** @typedef {{ name?: string, is_prefix?: boolean, keys?: string, live_bytes?: string, history_bytes?: string }} UsageRow */
 /** @typedef {{ prefix?: string, max_keys?: string, max_bytes?: string, keys?: string, bytes?: string }} UsageLimit */
@@ -51,13 +51,20 @@ function usageShape(session, prefix = "", summary = ["What fills the store"]) {
   /** @param {Event} event */
   const onclick = (event) => {
     event.preventDefault();
-    if (!usage) session.usage.set(prefix, { answer: null, job: newJob() });
+    if (!usage) session.usage.set(prefix, { answer: null, ...newReading() });
     else for (const open of session.usage.keys()) if (open.startsWith(prefix)) session.usage.delete(open);
   };
   const content = usage?.answer ? usageList(session, prefix, usage.answer) : h("p", { class: "quiet" }, "Counting …");
   return h("details", { id: prefix === "" && "usage", open: usage !== undefined },
     h("summary", { onclick }, summary),
+    prefix === "" && countedShape([...session.usage.values()]),
     usage && (failureLine(usage.job, "the usage") ?? content));
+}
+
+/** @param {Usage[]} open */
+function countedShape(open) {
+  const times = open.flatMap(({ at }) => (at ? [at.getTime()] : []));
+  return times.length > 0 && h("p", { id: "counted", class: "quiet" }, `Counted at ${timeText(new Date(Math.min(...times)))}. `, repeatButton("Count again", open));
 }
 
 /**

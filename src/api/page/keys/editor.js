@@ -4,61 +4,50 @@
 
 /** etcd's longest TTL, in seconds. */
 const LONGEST_TTL = 9000000000;
-
-/**
- * Returns whether a text field gives the text back as it is. It changes carriage returns.
- * @param {string | null} text
- * @returns {text is string}
- */
-const fitsField = (text) => text !== null && !text.includes("\r");
+/** Size above which JSON opens as text. With indents, a megabyte has so many lines that a field needs ten seconds. */
+const INDENTED_BYTES = 1 << 16;
 
 /**
  * @param {Change | null} base
- * @param {Change | null} source null for a new key
+ * @param {Change | null} source null to begin without a value
+ * @param {string | null} newKey null for the open key
  * @returns {Editor}
  */
-function newEditor(base, source) {
-  const value = source?.value ?? "";
-  const text = toPlainText(value);
-  const isText = fitsField(text);
-  return {
-    newKey: source ? null : "",
-    base,
-    source,
-    notation: isText ? "text" : "hex",
-    text: isText ? text : toHex(value),
-    ttl: "",
-    write: null,
-    note: "",
-  };
+function newEditor(base, source, newKey = null) {
+  const loaded = source?.value ?? "";
+  const form = usualForm(loaded);
+  const draft = draftOf(loaded, form === "json" && loaded.length > INDENTED_BYTES ? "text" : form) ?? { notation: "hex", loaded, text: toHex(loaded) };
+  return { newKey, base, source, draft, ttl: "", write: null, note: "" };
 }
 
 /**
- * Returns the bytes in the editor, or null if its hex is invalid.
- * @param {Editor} editor
+ * Returns the text with which the name of a new key in a folder begins. A field cannot hold every prefix.
+ * @param {string} folder
  */
-const editedValue = ({ notation, text }) => (notation === "hex" ? fromHex(text) : fromText(text));
+const startOfNewKey = (folder) => (/[\r\n]/.test(folder) ? null : toPlainText(folder)) ?? "";
 
 const INVALID_HEX = "the value is not hex. Use pairs of the digits 0 to 9 and a to f.";
 
 /**
  * @param {Editor} editor
- * @param {Editor["notation"]} notation
+ * @param {Form} notation
  */
 function switchNotation(editor, notation) {
-  const value = editedValue(editor);
-  const text = value === null ? null : notation === "hex" ? toHex(value) : toText(value);
-  if (fitsField(text)) Object.assign(editor, { notation, text, note: "" });
-  else editor.note = `Not switched: ${value === null ? INVALID_HEX : "a text field would change these bytes."}`;
+  const value = valueOf(editor.draft);
+  const draft = value === null ? null : draftOf(value, notation);
+  const why = notation === "json" ? "the value is no object or array in valid JSON." : "a text field would change these bytes.";
+  editor.draft = draft ?? editor.draft;
+  editor.note = draft ? "" : `Not switched: ${value === null ? INVALID_HEX : why}`;
 }
 
 /**
  * Returns whether the editor has something that may not be saved.
  * @param {Session} session
  */
-function hasEdit({ editor }) {
+function hasEdit({ editor, folder }) {
   if (!editor) return false;
-  return editor.write !== null || Boolean(editor.newKey || editor.ttl) || editedValue(editor) !== (editor.source?.value ?? "");
+  const isNamed = Boolean(editor.newKey) && editor.newKey !== startOfNewKey(folder);
+  return editor.write !== null || isNamed || editor.ttl !== "" || valueOf(editor.draft) !== (editor.source?.value ?? "");
 }
 
 /**
@@ -89,7 +78,7 @@ function hasConflict({ current }, { base, write }) {
  */
 function writeOf(session, editor, replaced, lease) {
   const key = editor.newKey === null ? session.entry?.key : fromText(editor.newKey);
-  const value = editedValue(editor);
+  const value = valueOf(editor.draft);
   const keepsLease = replaced !== null && editor.newKey === null;
   const ttlText = keepsLease || lease ? "" : editor.ttl.trim();
   const ttl = Number(ttlText);
@@ -97,6 +86,12 @@ function writeOf(session, editor, replaced, lease) {
   if (value === null) return INVALID_HEX;
   if (ttlText !== "" && !(/^\d+$/.test(ttlText) && ttl >= 1 && ttl <= LONGEST_TTL)) {
     return `the TTL must be a whole number of seconds, from 1 to ${LONGEST_TTL.toLocaleString("en")}.`;
+  }
+  const wasJson = editor.draft.notation === "json" || isJson(toText(editor.source?.value ?? ""));
+  const error = wasJson ? jsonError(toText(value) ?? "") : null;
+  if (error !== null && !confirm("The value is no longer valid JSON. Save it anyway?")) {
+    // The position in the error must be one in the field.
+    return `the value is not valid JSON. ${(editor.draft.notation !== "hex" && jsonError(editor.draft.text)) || error}`;
   }
   const watched = spanOf(session, key)?.revision ?? 0n;
   const known = session.entry?.asOf ?? 0n;
@@ -166,18 +161,18 @@ async function sendWrite(session, write) {
  * @param {Session} session
  * @param {Editor} editor
  * @param {Write} write
- * @param {Failure | { isDone: boolean }} outcome of one attempt
+ * @param {Failure | { isDone: boolean, revision: bigint }} outcome of one attempt
  */
 function takeOutcome(session, editor, write, outcome) {
   if (!(outcome instanceof Failure)) {
-    if (outcome.isDone) closeSaved(session, write);
+    if (outcome.isDone) closeSaved(session, write, outcome.revision);
     else if (editor.write === write) {
       editor.write = null;
       editor.note = write.isUnknown ? OVERTAKEN : "Not saved.";
     }
     return;
   }
-  if (outcome.needsLogin) askForLogin(session);
+  if (outcome.needsLogin) askForLogin(session, write.isUnknown ? undefined : "your edit was not saved");
   if (outcome.lacksLease) session.entry?.leases.clear();
   // The refusal of a repeat says nothing about the first attempt, unless no attempt can succeed any more.
   if (!write.isUnknown || outcome.lacksLease) editor.write = null;
@@ -197,11 +192,11 @@ function settleWrite(session) {
   const { entry, editor } = session;
   const write = editor?.write;
   if (!entry || !editor || !write || entry.current === undefined) return;
-  const isApplied = [entry.current, ...(entry.history?.changes ?? [])].some((change) => (
+  const applied = [entry.current, ...(entry.history?.changes ?? [])].find((change) => (
     change && change.version > 0 && change.revision > write.since && change.value === write.value && change.lease === write.lease
   ));
-  if (isApplied) {
-    closeSaved(session, write);
+  if (applied) {
+    closeSaved(session, write, applied.revision);
   } else if (write.isUnknown && !write.isSending && !isSame(entry.current, write.expected)) {
     editor.write = null;
     editor.note = OVERTAKEN;
@@ -211,10 +206,12 @@ function settleWrite(session) {
 /**
  * @param {Session} session
  * @param {Write} write
+ * @param {bigint} saved its revision
  */
-function closeSaved(session, { key }) {
+function closeSaved(session, { key }, saved) {
   session.editor = null;
-  if (session.entry) session.entry.chosen = null;
+  session.folder = foldersOf(key).at(-1) ?? "";
+  if (session.entry) Object.assign(session.entry, { chosen: null, against: null, note: "", saved });
   reveal(session, key);
   if (session !== model.session) return;
   places.replace(placeOf(key));

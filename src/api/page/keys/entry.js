@@ -17,10 +17,13 @@ const newEntry = (key) => ({
   asOf: 0n,
   history: null,
   chosen: null,
+  against: null,
+  wanted: REVISIONS,
   form: null,
   leases: new Map(),
   deletion: "none",
   note: "",
+  saved: 0n,
   job: newJob(),
 });
 
@@ -54,7 +57,7 @@ function changeEntry(session, entry, change) {
   const { history } = entry;
   if (change.key !== entry.key || !history || change.revision <= history.asOf) return;
   history.asOf = change.revision;
-  if (history.newer > 0 || history.changes.length >= history.wanted + LIVE_REVISIONS) history.newer += 1;
+  if (history.newer > 0 || history.changes.length >= entry.wanted + LIVE_REVISIONS) history.newer += 1;
   else history.changes.unshift(change);
   learn(session, entry, change.version > 0 ? change : null, change.revision);
 }
@@ -71,22 +74,27 @@ function readEntry(session, entry, editor) {
     run(session, entry.job, (signal, missed) => readPair(session, entry, signal, missed));
     return;
   }
-  if (lacksRevisions(history)) run(session, history.job, (signal) => readOlder(session, entry.key, history, signal));
+  if (lacksRevisions(entry, history)) {
+    run(session, history.job, (signal) => readOlder(session, entry.key, history, signal), "older revisions were not read");
+  } else if (history.isDue) {
+    run(session, history.job, (signal) => dropCompacted(session, entry.key, history, signal));
+  }
   const ids = [entry.chosen ?? entry.current, editor?.base].flatMap((pair) => (pair?.lease ? [pair.lease] : []));
   for (const id of entry.leases.keys()) if (!ids.includes(id)) entry.leases.delete(id);
   for (const id of ids) {
-    const lease = entry.leases.get(id) ?? { life: "unknown", job: newJob() };
+    const lease = entry.leases.get(id) ?? { life: "unknown", ...newReading() };
     entry.leases.set(id, lease);
-    if (lease.life !== "unknown") continue;
+    if (!lease.isDue || lease.life === "gone") continue;
     run(session, lease.job, async (signal) => {
       const { TTL = 0, grantedTTL = 0 } = await call(session, "lease/timetolive", { ID: id }, signal);
-      lease.life = Number(TTL) < 0 ? "gone" : { granted: Number(grantedTTL), until: new Date(Date.now() + 1000 * TTL) };
+      lease.life = Number(TTL) < 0 ? "gone" : { granted: Number(grantedTTL), left: Number(TTL) };
+      noteRead(lease);
     });
   }
 }
 
-/** @param {Revisions} history */
-const lacksRevisions = (history) => !history.isComplete && history.changes.length < history.wanted;
+/** @type {(entry: Entry, history: Revisions) => boolean} */
+const lacksRevisions = ({ wanted }, { isComplete, changes }) => !isComplete && changes.length < wanted;
 
 /**
  * @param {Session} session
@@ -99,17 +107,9 @@ async function readPair(session, entry, signal, missed) {
   const answer = await readCurrent(session, spanOf(session, entry.key), { key }, signal);
   const pair = pairOf(answer);
   const asOf = revisionOf(answer);
-  // A deleted key has nothing else to show.
-  const wanted = pair ? 1 : REVISIONS;
-  entry.history = { changes: pair ? [pair] : [], asOf, newer: 0, wanted, isComplete: false, job: newJob() };
+  entry.history = { changes: pair ? [pair] : [], asOf, newer: 0, isComplete: false, at: new Date(), isDue: false, job: newJob() };
   learn(session, entry, pair, asOf);
   for (const change of missed) changeEntry(session, entry, change);
-  // Only a linearizable read tells a standby. Without a leader, it would hold a connection for seconds.
-  if (model.outage) return;
-  call(session, "kv/range", { key, count_only: true }, signal).catch((error) => {
-    session.isStandby ||= failureOf(error).isOfStandby;
-    changed();
-  });
 }
 
 /**
@@ -126,6 +126,29 @@ async function readOlder(session, key, history, signal) {
   const older = await (wasAbsent ? lastDeletion : pairAt)(session, key, revision, signal);
   if (older) history.changes.push(older);
   else history.isComplete = true;
+}
+
+/**
+ * Removes the changes that a compaction has taken from the store.
+ * @param {Session} session
+ * @param {string} key
+ * @param {Revisions} history
+ * @param {AbortSignal} signal
+ */
+async function dropCompacted(session, key, history, signal) {
+  const { changes } = history;
+  for (let oldest = changes.at(-1); oldest; oldest = changes.at(-1)) {
+    // A value stays as long as any revision at which it held.
+    const revision = oldest.version === 0 ? oldest.revision : (changes.at(-2)?.revision ?? 1n) - 1n;
+    if (revision === 0n) break;
+    const request = { key: btoa(key), revision, count_only: true, serializable: true };
+    const failure = await call(session, "kv/range", request, signal).then(() => null, failureOf);
+    if (!failure) break;
+    if (!failure.isCompacted) throw failure;
+    changes.pop();
+    history.isComplete = true;
+  }
+  noteRead(history);
 }
 
 /** @typedef {(session: Session, key: string, revision: bigint, signal: AbortSignal) => Promise<Change | null>} Past */
@@ -195,8 +218,9 @@ async function remove(session, entry, seen) {
     const failure = failureOf(error);
     const mayApply = (wasUnknown || !failure.isRefusal) && entry.current?.revision === seen.revision;
     entry.deletion = mayApply ? "unknown" : "none";
-    if (failure.needsLogin) askForLogin(session);
-    else if (failure.isRefusal && !wasUnknown) entry.note = `Not deleted: ${failure.message}.`;
+    const isUndone = failure.isRefusal && !wasUnknown;
+    if (isUndone) entry.note = failure.needsLogin ? "Not deleted, because the login had ended." : `Not deleted: ${failure.message}.`;
+    if (failure.needsLogin) askForLogin(session, isUndone ? "the key was not deleted" : undefined);
   }
   changed();
 }

@@ -21,10 +21,35 @@ function startReads(session) {
   for (const folder of folders.values()) readFolder(session, folder);
   if (search) readMatches(session, search);
   for (const [prefix, folder] of usage) {
-    if (folder.answer) continue;
+    if (!folder.isDue) continue;
     run(session, folder.job, async (signal) => {
       folder.answer = await call(session, "setstone/usage", { prefix: btoa(prefix), depth: 1 }, signal);
+      noteRead(folder);
     });
+  }
+}
+
+/** @param {{ at: Date | null, isDue: boolean }} reading */
+function noteRead(reading) {
+  reading.at = new Date();
+  reading.isDue = false;
+}
+
+/** Age in milliseconds at which a reading is repeated. */
+const READING_AGE = 3000;
+/** Number of keys above which counting the usage costs the member too much to repeat it unasked. */
+const RECOUNTED_KEYS = 10000;
+
+/**
+ * Repeats the readings that have aged. Not with a login: each call renews a token, so an open page would never log out.
+ * @param {Session} session
+ */
+function renewReadings(session) {
+  if (session.token !== null) return;
+  const { entry, usage } = session;
+  const readings = [entry?.history, ...(entry?.leases.values() ?? []), ...(totalKeys(session) <= RECOUNTED_KEYS ? usage.values() : [])];
+  for (const reading of readings) {
+    if (reading?.at && Math.abs(Date.now() - reading.at.getTime()) >= READING_AGE) reading.isDue = true;
   }
 }
 
@@ -34,8 +59,9 @@ function startReads(session) {
  * @param {Session} session
  * @param {Job} job
  * @param {Work} work
+ * @param {string} [undone] what the login form says if the login has ended
  */
-async function run(session, job, work) {
+async function run(session, job, work, undone) {
   if (job.isBusy || job.failure?.isDenied) return;
   job.isBusy = true;
   const { signal } = session.reads;
@@ -45,7 +71,7 @@ async function run(session, job, work) {
   const failure = await work(signal, missed).then(() => null, failureOf).finally(() => session.missed.delete(missed));
   job.failure = signal.aborted ? null : failure;
   if (job.failure) {
-    if (job.failure.needsLogin) askForLogin(session);
+    if (job.failure.needsLogin) askForLogin(session, undone);
     changed();
     await pause(RETRY);
   }
@@ -69,8 +95,7 @@ function reload(session, hasOtherKeys) {
     if (hasOtherKeys) folder.items = [];
   }
   if (session.search) session.search = newSearch(session.search.needle, session.search.wanted);
-  for (const prefix of session.usage.keys()) session.usage.set(prefix, { answer: null, job: newJob() });
-  session.isStandby = false;
+  for (const prefix of session.usage.keys()) session.usage.set(prefix, { answer: null, ...newReading() });
   const { entry } = session;
   if (!entry) return;
   entry.asOf = 0n;
@@ -80,6 +105,7 @@ function reload(session, hasOtherKeys) {
   if (!spanOf(session, entry.key)) {
     entry.current = undefined;
     entry.chosen = null;
+    entry.against = null;
   }
 }
 

@@ -185,10 +185,17 @@ async function survey(session, signal) {
     cluster = answer.header.cluster_id;
     return { ...range, keys: Number(answer.count ?? 0), revision: revisionOf(answer) };
   };
-  const spans = await Promise.all([counted({ from: "\0", end: END })]).catch(async (error) => {
+  const all = await counted({ from: "\0", end: END }).catch((error) => {
     if (!failureOf(error).isDenied || session.user === null) throw error;
-    return Promise.all((await readableRanges(session, signal)).map(counted));
+    return null;
   });
+  // Who may read all keys gets them also if the roles cannot be read. The member checks each write anyway.
+  const permissions = session.user === null ? null : await permissionsOf(session, signal).catch((error) => {
+    if (!all || signal.aborted) throw error;
+    return null;
+  });
+  const spans = all ? [all] : await Promise.all(rangesOf(permissions ?? [], "READ").map(counted));
+  session.writable = permissions && rangesOf(permissions, "WRITE");
   const before = session.spans ?? [];
   const hasSameKeys = session.spans !== null && cluster === session.cluster && spans.length === before.length
     && spans.every(({ from, end }, place) => from === before[place].from && end === before[place].end);
@@ -204,17 +211,30 @@ async function survey(session, signal) {
   return spans;
 }
 
+/** @typedef {{ permType?: string, key?: string, range_end?: string }} Permission */
+
 /**
- * Returns the ranges that the user's roles permit to read. Those that overlap or touch are joined.
+ * Returns the permissions of the user's roles.
  * @param {Session} session
  * @param {AbortSignal} signal
+ * @returns {Promise<Permission[]>}
  */
-async function readableRanges(session, signal) {
+async function permissionsOf(session, signal) {
   /** @type {{ roles?: string[] }} */
   const { roles = [] } = await call(session, "auth/user/get", { name: session.user }, signal);
-  /** @type {{ perm?: { permType?: string, key?: string, range_end?: string }[] }[]} */
+  if (roles.includes("root")) return [{ permType: "READWRITE", range_end: btoa("\0") }];
+  /** @type {{ perm?: Permission[] }[]} */
   const answers = await Promise.all(roles.map((role) => call(session, "auth/role/get", { role }, signal)));
-  const permissions = answers.flatMap(({ perm = [] }) => perm).filter(({ permType }) => permType !== "WRITE");
+  return answers.flatMap(({ perm = [] }) => perm);
+}
+
+/**
+ * Returns the ranges with an access. Those that overlap or touch are joined.
+ * @param {Permission[]} all
+ * @param {"READ" | "WRITE"} access
+ */
+function rangesOf(all, access) {
+  const permissions = all.filter(({ permType = "READ" }) => permType.includes(access));
   const ranges = permissions.map(({ key = "", range_end = "" }) => {
     const end = atob(range_end) || atob(key) + "\0";
     return { from: atob(key) || "\0", end: atob(range_end) === "\0" ? END : end };
@@ -287,7 +307,7 @@ function takeChange(session, span, change) {
   if (session.entry) changeEntry(session, session.entry, change);
 }
 
-/** Keeps `model.outage` true. A watch stays silent while its member has no leader. */
+/** Keeps true what no watch tells: whether the member has a leader, and whether its cluster is a standby. */
 async function keepCheckingHealth() {
   /** @param {string} path of a probe, which needs no user */
   const probe = (path) => fetch(path, { cache: "no-store", signal: AbortSignal.timeout(DEADLINE) });
@@ -298,7 +318,13 @@ async function keepCheckingHealth() {
       const cause = /no leader/i.test(reason) ? "No leader answers" : `The cluster is not healthy (${visible(reason)})`;
       model.outage = health === "true" ? "" : `${cause}. The keys shown may be old, and changes may fail.`;
       const { session } = model;
-      if (session.isStandby && (await probe("primary")).ok) session.isStandby = false;
+      // Without a leader, the member does not tell its role.
+      if (!/no leader/i.test(reason)) {
+        const primary = await probe("primary");
+        const isStandby = /role is (standby|halted)/.test(await primary.text());
+        if (primary.ok || isStandby) session.isStandby = isStandby;
+      }
+      renewReadings(session);
     } catch {
       model.outage = "The member does not answer. The keys shown may be old.";
     }

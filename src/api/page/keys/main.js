@@ -7,32 +7,39 @@ const places = new Places(() => mayDropEdit(model.session), showPlace);
  * Goes to a place, unless the user wants to keep an edit.
  * @param {string} place
  */
-function visit(place) {
+function visit(place, keepsFocus = false) {
   if (!mayDropEdit(model.session)) return;
   places.push(place);
   showPlace();
+  if (keepsFocus) model.focus = null;
 }
 
 /** Opens what the URL names. */
 function showPlace() {
   const { session } = model;
-  const key = keyAt(places.current);
-  session.entry = key === null ? null : newEntry(key);
-  session.editor = places.current === NEW_KEY ? newEditor(null, null) : null;
-  if (key !== null) reveal(session, key);
-  model.focus = session.editor ? "new-key" : session.entry ? "entry-title" : session.cursor && "tree-stop";
+  const { kind, name } = targetAt(places.current);
+  session.folder = kind === "key" ? (foldersOf(name).at(-1) ?? "") : name;
+  session.entry = kind === "key" ? newEntry(name) : null;
+  session.editor = kind === "new" ? newEditor(null, null, startOfNewKey(name)) : null;
+  reveal(session, name);
+  // The tree has no row for a prefix that ends in several slashes.
+  if (kind === "folder" && !session.folders.has(name)) toggleFolder(session, name);
+  model.focus = session.editor ? "new-key" : name ? "entry-title" : session.cursor && "tree-stop";
   changed();
 }
 
 /**
  * Hides a session behind the login form. It returns if its user logs in again.
  * @param {Session} session
+ * @param {string} [undone] what the user has asked for in vain. It must name no key
  */
-function askForLogin(session) {
+function askForLogin(session, undone) {
   if (session !== model.session || model.login) return;
   session.token = null;
   session.reads.abort();
-  model.login = { note: session.user === null ? "" : "Your login has ended. Log in again.", isSending: false };
+  const reason = session.user === null ? "This store now needs a login" : "Your login has ended";
+  const note = undone ? `${reason}, so ${undone}.` : session.user === null ? "" : `${reason}. Log in again.`;
+  model.login = { note, isSending: false };
   model.focus = "user";
   places.hide();
   reconnect();

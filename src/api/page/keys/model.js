@@ -20,6 +20,7 @@
  * @property {Link} link
  * @property {string} cluster ID of the cluster that was read
  * @property {Span[] | null} spans what the user may read, in order and disjoint; null until that is known
+ * @property {Range[] | null} writable what the user may write; null for all keys
  * @property {AbortController} reads ends the reads that are under way
  * @property {Set<Change[]>} missed the watch events since the start of each such read
  * @property {Map<string, Folder>} folders the open folders by prefix; the empty prefix is the top
@@ -29,6 +30,7 @@
  * @property {Search | null} search
  * @property {Map<string, Usage>} usage the open folders of "What fills the store"
  * @property {boolean} isStandby
+ * @property {string} folder the folder that is shown, or that has the open or the new key
  * @property {Entry | null} entry the open key
  * @property {Editor | null} editor
  */
@@ -41,6 +43,8 @@
  * @property {string} problem why it is broken
  * @property {boolean} canResume whether a new watch can continue where the last one ended
  */
+
+/** @typedef {{ from: string, end: string }} Range */
 
 /**
  * A range of keys, with their number at the revision up to which the watch has delivered.
@@ -82,7 +86,12 @@
  * @property {Job} job
  */
 
-/** @typedef {{ answer: UsageAnswer | null, job: Job }} Usage */
+/**
+ * No watch tells when the usage, a lease or the oldest revision changes. So each is shown with the time of its read.
+ * @typedef {{ at: Date | null, isDue: boolean, job: Job }} Reading
+ */
+
+/** @typedef {Reading & { answer: UsageAnswer | null }} Usage */
 
 /**
  * @typedef {object} Entry
@@ -91,10 +100,13 @@
  * @property {bigint} asOf revision of the store at which `current` held
  * @property {Revisions | null} history null until the key was read
  * @property {Change | null} chosen the older revision that is shown instead of the current one
+ * @property {Change | null} against the revision with which the shown one is compared
+ * @property {number} wanted number of changes that the history reads
  * @property {Form | null} form how the user wants to see the value
  * @property {Map<bigint, Lease>} leases
  * @property {"none" | "sending" | "unknown"} deletion state of the user's Delete
- * @property {string} note outcome of the last action
+ * @property {string} note why the last action failed
+ * @property {bigint} saved revision of the user's Save, until the key changes again; otherwise 0
  * @property {Job} job
  */
 
@@ -103,22 +115,22 @@
  * @property {Change[]} changes the newest first, without a gap
  * @property {bigint} asOf revision of the store up to which the list and `newer` count all changes
  * @property {number} newer number of later changes that had no room in the list
- * @property {number} wanted number of changes to read
  * @property {boolean} isComplete whether the store has no older change
+ * @property {Date | null} at when the store was last known to have the oldest change
+ * @property {boolean} isDue whether that is to be checked
  * @property {Job} job
  */
 
 /** @typedef {"json" | "text" | "hex"} Form */
 
-/** @typedef {{ life: { granted: number, until: Date } | "gone" | "unknown", job: Job }} Lease */
+/** @typedef {Reading & { life: { granted: number, left: number } | "gone" | "unknown" }} Lease */
 
 /**
  * @typedef {object} Editor
  * @property {string | null} newKey text of the key's field; null if the editor belongs to the open key
  * @property {Change | null} base what Save replaces; null if it creates the key
  * @property {Change | null} source the revision whose value was loaded
- * @property {"text" | "hex"} notation
- * @property {string} text
+ * @property {Draft} draft
  * @property {string} ttl text of the TTL's field
  * @property {Write | null} write the Save that is under way, or whose outcome is unknown
  * @property {string} note why the last action failed
@@ -141,6 +153,9 @@
 /** @returns {Job} */
 const newJob = () => ({ isBusy: false, failure: null });
 
+/** @returns {Reading} */
+const newReading = () => ({ at: null, isDue: true, job: newJob() });
+
 /**
  * @param {string | null} user
  * @returns {Session}
@@ -151,6 +166,7 @@ const newSession = (user) => ({
   link: { state: "connecting", transport: "websocket", problem: "", canResume: false },
   cluster: "",
   spans: null,
+  writable: null,
   reads: new AbortController(),
   missed: new Set(),
   folders: new Map(),
@@ -160,6 +176,7 @@ const newSession = (user) => ({
   search: null,
   usage: new Map(),
   isStandby: false,
+  folder: "",
   entry: null,
   editor: null,
 });
@@ -196,6 +213,14 @@ function changedSoon() {
 
 /** @param {Session} session */
 const totalKeys = (session) => (session.spans ?? []).reduce((sum, span) => sum + span.keys, 0);
+
+/**
+ * Returns whether the user may write any key of a range.
+ * @type {(session: Session, from: string, end?: string) => boolean}
+ */
+const mayWrite = ({ isStandby, writable }, from, end = from + "\0") => (
+  !isStandby && (writable?.some((range) => range.from < end && from < range.end) ?? true)
+);
 
 /**
  * Returns the place of the first element for which `isReached` holds. It must hold for all later ones.

@@ -1,25 +1,31 @@
 
 // Places of the page, and the browser's history of them. A place is the fragment of the URL, which the browser does
-// not send to the member: empty for the tree alone, `#new` for a new key, and `#key=…` for a key.
+// not send to the member: empty for the tree alone, `#key=…` for a key, `#folder=…` for a folder, and `#new=…` for a
+// new key in a folder.
 
-const NEW_KEY = "#new";
-const KEY = "#key=";
+/** @typedef {"key" | "folder" | "new"} PlaceKind */
 
 /**
- * Returns the place of a key. Bytes are escaped one by one, because a key need not be UTF-8.
+ * Returns the place of a key or a folder. Bytes are escaped one by one, because a key need not be UTF-8.
  * @param {string} key one character for each byte
+ * @param {PlaceKind} kind
  */
-function placeOf(key) {
-  return KEY + key.replace(/[^\w/.:@~-]/g, (c) => "%" + c.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0"));
+function placeOf(key, kind = "key") {
+  if (key === "") return kind === "new" ? "#new" : "";
+  return `#${kind}=` + key.replace(/[^\w/.:@~-]/g, (c) => "%" + c.charCodeAt(0).toString(16).toUpperCase().padStart(2, "0"));
 }
 
 /**
- * Returns the key of a place, or null if it names none.
+ * Returns what a place names.
  * @param {string} place
+ * @returns {{ kind: PlaceKind, name: string }}
  */
-function keyAt(place) {
-  if (!place.startsWith(KEY) || place === KEY) return null;
-  return place.slice(KEY.length).replace(/%([0-9a-f]{2})/gi, (_, digits) => String.fromCharCode(parseInt(digits, 16)));
+function targetAt(place) {
+  const [, kind, escaped = ""] = /^#(key|folder|new)(?:=(.*))?$/.exec(place) ?? [];
+  const name = escaped.replace(/%([0-9a-f]{2})/gi, (_, digits) => String.fromCharCode(parseInt(digits, 16)));
+  if (kind === "new") return { kind, name };
+  if (kind === "key" && name !== "") return { kind, name };
+  return { kind: "folder", name: name === "" || name.endsWith("/") ? name : name + "/" };
 }
 
 /**

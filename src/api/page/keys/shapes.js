@@ -4,7 +4,7 @@
 
 /**
  * Attributes, and these: `key` tells an element from its siblings; `on…` are actions; `style` is set by script,
- * as the page's policy demands; `value` and `checked` are the state of a field. False omits an attribute.
+ * as the page's policy demands; `value`, `checked` and `selected` are the state of a field. False omits an attribute.
  * @typedef {Record<string, string | boolean | ((event: any) => unknown)>} Properties
  */
 /** @typedef {{ tag: string, properties: Properties, children: Shape[] }} Tag */
@@ -19,6 +19,9 @@
  * @returns {Tag}
  */
 const h = (tag, properties = {}, ...parts) => ({ tag, properties, children: parts.flat().flatMap((part) => part || []) });
+
+/** @type {Form[]} */
+const FORMS = ["json", "text", "hex"];
 
 /** @type {WeakMap<Node, Tag>} */
 const drawn = new WeakMap();
@@ -61,7 +64,7 @@ function update(element, shape) {
   drawn.set(element, shape);
   for (const name of Object.keys({ ...before, ...shape.properties })) {
     const value = shape.properties[name] ?? false;
-    if (name === "value" || name === "checked") {
+    if (name === "value" || name === "checked" || name === "selected") {
       if (Reflect.get(element, name) !== value) Reflect.set(element, name, value);
     } else if (name.startsWith("on")) {
       if (!before[name]) element.addEventListener(name.slice(2), act);
@@ -108,14 +111,50 @@ function button(label, action, properties = {}) {
 }
 
 /**
- * Returns a row of radio buttons.
- * @template {Form} T
- * @param {{ name: string, legend: string, forms: T[], enabled: T[], chosen: T }} group
- * @param {(form: T) => void} choose
+ * Returns a link to a place.
+ * @param {string} label
+ * @param {string} place
  */
-function formChoice({ name, legend, forms, enabled, chosen }, choose) {
+function linkTo(label, place) {
+  /** @param {MouseEvent} event */
+  const onclick = (event) => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    visit(place);
+  };
+  return h("a", { href: place || "#", onclick }, label);
+}
+
+/**
+ * Returns a button that copies bytes: as text if they are text, and else in another form.
+ * @param {string} label
+ * @param {string} bytes
+ * @param {(bytes: string) => string} otherwise
+ */
+function copyButton(label, bytes, otherwise) {
+  /** @param {{ currentTarget: HTMLElement }} event */
+  const onclick = ({ currentTarget }) => copyFrom(currentTarget, toPlainText(bytes) ?? otherwise(bytes));
+  return h("button", { key: label, type: "button", "aria-label": label, onclick }, label);
+}
+
+/** @param {Date} at */
+const timeText = (at) => (at.toDateString() === new Date().toDateString() ? at.toLocaleTimeString() : at.toLocaleString());
+
+/**
+ * Returns a button that repeats readings.
+ * @param {string} label
+ * @param {{ isDue: boolean }[]} readings
+ */
+const repeatButton = (label, readings) => button(label, () => readings.forEach((reading) => { reading.isDue = true; }), { class: "link" });
+
+/**
+ * Returns a row of radio buttons.
+ * @param {{ name: string, legend: string, enabled: Form[], chosen: Form }} group
+ * @param {(form: Form) => void} choose
+ */
+function formChoice({ name, legend, enabled, chosen }, choose) {
   const labels = { json: "JSON", text: "Text", hex: "Hex" };
-  return h("fieldset", { id: name, class: "choice" }, h("legend", { class: "unseen" }, legend), forms.map((form) => {
+  return h("fieldset", { id: name, class: "choice" }, h("legend", { class: "unseen" }, legend), FORMS.map((form) => {
     const state = { checked: form === chosen, disabled: !enabled.includes(form) };
     return h("label", {}, h("input", { type: "radio", name, value: form, ...state, onchange: () => choose(form) }), labels[form]);
   }));

@@ -136,13 +136,23 @@ function toggleFolder(session, prefix) {
 }
 
 /**
+ * Returns the folders on the way to a key or a folder, from the top.
+ * @param {string} key
+ */
+function foldersOf(key) {
+  const prefixes = [];
+  for (let item = itemOf("", key); item.isFolder; item = itemOf(item.start, key)) prefixes.push(item.start);
+  return prefixes;
+}
+
+/**
  * Opens the folders on the way to a key.
  * @param {Session} session
  * @param {string} key
  */
 function reveal(session, key) {
-  for (let item = itemOf("", key); item.isFolder; item = itemOf(item.start, key)) {
-    if (!session.folders.has(item.start)) toggleFolder(session, item.start);
+  for (const prefix of foldersOf(key)) {
+    if (!session.folders.has(prefix)) toggleFolder(session, prefix);
   }
   session.revealsEntry = true;
 }
@@ -169,7 +179,7 @@ function rowsOf(session, prefix = "", depth = 0) {
   const all = parent.items.flatMap(rows);
   if (isReadWhole(parent)) return all;
   all.push({ id: `more ${depth} ${parent.next}`, kind: "more", start: parent.next, parent, depth });
-  const open = session.entry?.current?.key;
+  const open = session.entry ? session.entry.current?.key : session.folders.get(session.folder)?.items[0]?.start;
   const item = open?.startsWith(prefix) && open >= parent.next ? itemOf(prefix, open) : null;
   return item && parent.items[placeIn(parent, item.start)]?.start !== item.start ? [...all, ...rows(item)] : all;
 }

@@ -40,7 +40,7 @@ module.exports = {
     await page.evaluate('history.back()');
     await tab.shows('odd');
     await page.evaluate('history.back()');
-    await page.locator('#entry').waitFor({ state: 'hidden' });
+    await page.getByRole('heading', { name: 'url/in/', exact: true }).waitFor();
     await page.evaluate('history.forward()');
     await tab.shows('odd');
     await go('#key=url/grün');
@@ -86,8 +86,12 @@ module.exports = {
     await press('ArrowLeft', 'many/');
     await tab.hasTree('a', 'many/');
     await press('Home', 'a');
-    await tab.page.keyboard.press('Enter');
+    await press('Enter', 'a');
     await tab.shows('v');
+    await press('ArrowDown', 'many/');
+    await press('Enter', 'many/');
+    await tab.item('0000').waitFor();
+    await press('ArrowDown', '0000');
   },
 
   async deleted_keys_leave_the_tree_and_the_matches({ member, open }) {
@@ -169,7 +173,6 @@ module.exports = {
     const second = await member.put('k', 'second');
     await tab.shows('second');
     await tab.omits('no such key');
-    await tab.press('Show older revisions');
     await tab.says(COMPLETE);
     await tab.hasHistory([second, '6 bytes'], [deleted, 'deleted'], [first, '3 bytes']);
   },
@@ -203,22 +206,21 @@ module.exports = {
     const tab = await open();
     for (const [key, rows] of Object.entries(expected)) {
       await tab.item(key).click();
-      await tab.hasHistory(rows[0]);
-      await tab.press('Show older revisions');
-      await tab.says(COMPLETE);
       await tab.hasHistory(...rows);
+      await tab.says(COMPLETE);
     }
   },
 
   async a_double_click_repeats_no_revision({ member, proxy, open }) {
     const rows = [];
-    for (let number = 0; number < 15; number += 1) rows.unshift([await member.put('k', 'v'), '1 byte']);
+    for (let number = 0; number < 25; number += 1) rows.unshift([await member.put('k', 'v'), '1 byte']);
     const tab = await open('k');
-    const held = proxy.hold((name, body) => name === 'kv/range' && /"revision":"?[1-9]/.test(body));
+    await tab.hasHistory(...rows.slice(0, 10));
+    const held = proxy.hold((name, body) => name === 'kv/range' && /"revision":"?[1-9]/.test(body) && !body.includes('count_only'));
     await tab.button('Show older revisions').dblclick();
     await tab.press('Show older revisions');
     (await held)();
-    await tab.hasHistory(...rows.slice(0, 11));
+    await tab.hasHistory(...rows.slice(0, 20));
     await tab.press('Show older revisions');
     await tab.says(COMPLETE);
     await tab.hasHistory(...rows);
@@ -227,13 +229,13 @@ module.exports = {
   async the_history_of_a_busy_key_stays_short({ member, open }) {
     await member.put('k', 'first');
     const tab = await open('k');
-    await tab.shows('first');
-    await Promise.all(Array.from({ length: 109 }, () => member.put('k', 'v')));
+    await tab.says(COMPLETE);
+    await Promise.all(Array.from({ length: 118 }, () => member.put('k', 'v')));
     const last = await member.put('k', 'last');
     await tab.shows('last');
-    assert.strictEqual(await tab.page.locator('#history li').count(), 101);
+    assert.strictEqual(await tab.page.locator('#history li').count(), 110);
     await tab.press('Show 10 newer revisions');
-    await tab.hasHistory([last, '4 bytes']);
+    await tab.hasHistory([last, '4 bytes'], ...Array.from({ length: 9 }, (_, older) => [last - 1 - older, '1 byte']));
   },
 
   async usage_has_a_total_and_opens_folder_by_folder({ member, open }) {
@@ -251,19 +253,69 @@ module.exports = {
     assert(history.width > 10 * live.width, `${history.width} and ${live.width}`);
   },
 
-  async a_standby_shows_its_own_copy({ member, proxy, open }) {
-    await member.put('copied', 'older');
-    await member.put('copied', 'newer');
-    // This cluster is a primary, so the proxy gives the refusals of a standby in its place.
-    const body = JSON.stringify({ code: 9, message: 'etcdserver: this cluster is a standby; accept old data with --serializable' });
-    const isRefused = (name, request) => name === 'primary' || (name === 'kv/range' && !JSON.parse(request).serializable);
-    const promote = proxy.intercept(isRefused, () => ({ status: 400, body }));
-    const tab = await open('copied');
-    await tab.shows('newer');
-    await tab.says('This cluster is a standby.');
-    await tab.press('Show older revisions');
-    await tab.says('Revision 2: 5 bytes');
-    promote();
-    await tab.omits('This cluster is a standby.');
+  async usage_history_and_lease_follow_other_clients({ member, open }) {
+    const { ID } = await member.call('lease/grant', { TTL: 3600 });
+    await member.put('big/k', 'x'.repeat(2000));
+    const rows = [];
+    for (const value of ['one', 'two', 'six']) rows.unshift([await member.put('k', value, ID), '3 bytes']);
+    const tab = await open('k');
+    await tab.page.getByText('What fills the store').click();
+    await tab.says('Total 2 keys');
+    await tab.press(`Revision ${rows[2][0]}: 3 bytes`);
+    await member.delete('big/k');
+    await member.call('kv/compaction', { revision: rows[1][0], physical: true });
+    await tab.says('Total 1 key');
+    await tab.hasHistory(rows[0], rows[1]);
+    await tab.says('which the store no longer has');
+    const left = async () => Number(/of which (\d+) s were left at/.exec(await tab.page.locator('#facts').innerText())?.[1]);
+    await until(async () => await left() < 3597);
+    await until(async () => {
+      await member.call('lease/keepalive', { ID });
+      return await left() >= 3598;
+    });
+  },
+
+  async folders_have_urls_and_breadcrumbs({ member, open, picture }) {
+    await member.putMany(['/app/color', '/app/flags/beta', '/app/flags/dark', '/other/k'], 'v');
+    const tab = await open();
+    await tab.item('/app/').click();
+    await tab.isAt('#folder=/app/');
+    await tab.link('flags/').click();
+    await tab.page.reload();
+    await tab.hasTree('/app/', 'color', 'flags/', 'beta', 'dark', '/other/');
+    await tab.lists('#contents li', ['beta', 'dark']);
+    await picture('folder');
+    await tab.press('New key');
+    assert.strictEqual(await tab.name.inputValue(), '/app/flags/');
+    // The name of the folder alone is no edit, so nothing asks.
+    await tab.press('Cancel');
+    await tab.isAt('#folder=/app/flags/');
+    await tab.press('New key');
+    await tab.page.keyboard.type('new');
+    await tab.press('Save');
+    await tab.isAt('#key=/app/flags/new');
+    await tab.lists('#breadcrumbs li', ['All keys', '/app/', 'flags/']);
+    await tab.link('/app/').click();
+    await tab.lists('#contents li', ['color', 'flags/']);
+    await tab.item('/app/').click();
+    await tab.isAt('');
+    await tab.hasTree('/app/', '/other/');
+  },
+
+  async a_history_shows_the_difference_between_two_revisions({ member, open, picture }) {
+    const revisions = [];
+    for (const [a, b] of [[1, 1], [2, 1], [2, 3]]) {
+      revisions.push(await member.put('k', JSON.stringify({ a, list: [1, 2, 3, 4, 5, 6, 7, 8], b })));
+    }
+    const tab = await open('k');
+    const compare = (revision) => tab.page.getByLabel('Compare with').selectOption(revision);
+    await compare(revisions[0]);
+    await tab.lists('#difference :is(del, ins)', ['-   "a": 1,', '+   "a": 2,', '-   "b": 1', '+   "b": 3']);
+    await picture('difference');
+    await tab.page.locator('#history button').nth(1).click();
+    await tab.says(`From revision ${revisions[0]} to ${revisions[1]}:`);
+    await tab.lists('#difference :is(del, ins)', ['-   "a": 1,', '+   "a": 2,']);
+    await compare('');
+    await tab.page.locator('#value').waitFor();
   },
 };

@@ -2,7 +2,9 @@
 'use strict';
 
 const assert = require('node:assert');
+const { once } = require('node:events');
 const fs = require('node:fs');
+const http = require('node:http');
 const { until } = require('./world');
 
 /** Logs in behind a proxy with TLS, follows a change, and writes. */
@@ -78,6 +80,26 @@ module.exports = {
   a_login_behind_tls_with_an_upgrade: (world) => behindTls(world, true),
 
   a_login_behind_tls_without_an_upgrade: (world) => behindTls(world, false),
+
+  async a_proxy_that_changes_the_host_needs_cors({ member, proxy, front, open }) {
+    Object.assign(front, { tls: true, upgrades: true });
+    proxy.changesHost = true;
+    await member.put('k', 'one');
+    const tab = await open('k');
+    const { origin } = new URL(tab.page.url());
+    await tab.shows('one');
+    await tab.isLive();
+    // Firefox sends `Sec-Fetch-Site` with a websocket, and so needs nothing.
+    if (!process.env.KEYS_BROWSER.includes('firefox')) await tab.says(`--cors ${origin}`);
+    await member.kill();
+    await member.start(`--cors=${origin}`);
+    await tab.page.reload();
+    await tab.page.locator('#link.live[data-transport=websocket]').waitFor();
+    await tab.omits('--cors');
+    const upgrade = { connection: 'Upgrade', upgrade: 'websocket', 'user-agent': 'Mozilla/5.0', origin: 'https://other.example' };
+    const [answer] = await once(http.get(`http://${member.address}/v3/watch`, { headers: upgrade }), 'response');
+    assert.strictEqual(answer.resume().statusCode, 403);
+  },
 
   async the_first_requests_are_tried_again({ member, proxy, open }) {
     await member.put('k', 'v');
@@ -181,6 +203,6 @@ module.exports = {
     });
     await tab.item('k').click();
     await tab.shows('two');
-    assert.strictEqual(await tab.page.locator('#history li').count(), 1);
+    await tab.hasHistory([3, '3 bytes'], [2, '3 bytes']);
   },
 };

@@ -68,7 +68,6 @@ module.exports = {
     await member.put('k', 'newer');
     await member.put('other', 'v');
     const tab = await open('k');
-    await tab.press('Show older revisions');
     await tab.press(`Revision ${older}: 5 bytes`);
     await tab.press('Edit');
     await tab.page.getByRole('searchbox').fill('oth');
@@ -197,7 +196,7 @@ module.exports = {
     await tab.name.fill('fresh');
     await saveIntoTheVoid(world, tab);
     await tab.press('Save');
-    await tab.says('3600 s, until');
+    await tab.says('3600 s, of which');
     const leases = await member.leases();
     assert.strictEqual(leases.length, 1);
     assert.deepStrictEqual(await member.get('fresh'), pair('\x00\xff', 1, leases[0]));
@@ -228,7 +227,7 @@ module.exports = {
   },
 
   async bytes_survive_the_editor({ member, open }) {
-    const cases = [['\xff\x00', '\\xff\\x00', '\0\xfe\r\n', '00 fe 0d 0a'], ['lines', 'lines', 'a\r\nb', '61 0d 0a 62']];
+    const cases = [['\xff\x00', '\\xff\\x00', '\0\xfe\r\n', '00 fe 0d 0a'], ['bell', 'bell', 'a\x07\r\n', '61 07 0d 0a']];
     for (const [key, , value] of cases) await member.put(Buffer.from(key, 'latin1'), Buffer.from(value, 'latin1'));
     const tab = await open();
     for (const [key, name, value, hex] of cases) {
@@ -272,11 +271,22 @@ module.exports = {
     assert.deepStrictEqual(await member.get('a'), pair('value of a', 1));
   },
 
+  async a_missing_key_offers_create_and_save_confirms({ member, open }) {
+    const tab = await open('a/k');
+    await tab.says('There is no such key.');
+    await tab.press('Create');
+    await tab.field.fill('mine');
+    await tab.press('Save');
+    await tab.says('Saved as revision 2.');
+    assert.deepStrictEqual(await member.get('a/k'), pair('mine', 1));
+    await member.put('a/k', 'theirs');
+    await tab.says('Saved as revision 2. The key has changed since.');
+  },
+
   async edit_says_that_it_has_loaded_an_older_revision({ member, open }) {
     const older = await member.put('k', 'older');
     const newer = await member.put('k', 'newer');
     const tab = await open('k');
-    await tab.press('Show older revisions');
     await tab.press(`Revision ${older}: 5 bytes`);
     await tab.press('Edit');
     await tab.says(`the older revision ${older}. Save replaces the current revision ${newer}.`);

@@ -14,7 +14,9 @@ const { World } = require('./world');
 const filters = process.argv.slice(2);
 const scenarios = Object.entries({
   ...require('./browsing'),
+  ...require('./clusters'),
   ...require('./editing'),
+  ...require('./values'),
   ...require('./connection'),
   ...require('./users'),
   ...(filters.includes('large_store') ? require('./large') : {}),

@@ -21,6 +21,8 @@ class Proxy {
   streams = new Set();
   /** Whether new watch streams are refused. */
   refusesStreams = false;
+  /** Whether the member gets its own address as `Host`, as nginx sends it by default. */
+  changesHost = false;
   /** The calls so far, as `{ name, body }`. */
   calls = [];
   #rules = [];
@@ -83,6 +85,10 @@ class Proxy {
     this.#server?.close();
   }
 
+  #headersOf({ headers }) {
+    return this.changesHost ? { ...headers, host: this.#member.address } : headers;
+  }
+
   #track(stream) {
     this.streams.add(stream);
     stream.on('close', () => this.streams.delete(stream));
@@ -91,7 +97,7 @@ class Proxy {
   async #serve(request, response) {
     const body = Buffer.concat(await request.toArray());
     const name = request.url.replace(/^\/(v3\/)?/, '');
-    const headers = { ...request.headers, connection: 'close' };
+    const headers = { ...this.#headersOf(request), connection: 'close' };
     delete headers.upgrade;
     const ask = async () => {
       const upstream = http.request(`http://${this.#member.address}${request.url}`, { method: request.method, headers });
@@ -124,7 +130,7 @@ class Proxy {
     this.#track(socket);
     const [host, port] = this.#member.address.split(':');
     const upstream = net.connect(Number(port), host).on('error', () => {});
-    const headers = Object.entries(request.headers).map(([name, value]) => `${name}: ${value}\r\n`);
+    const headers = Object.entries(this.#headersOf(request)).map(([name, value]) => `${name}: ${value}\r\n`);
     upstream.write(`GET ${request.url} HTTP/1.1\r\n${headers.join('')}\r\n`);
     upstream.on('close', () => socket.destroy());
     socket.on('close', () => upstream.destroy());

@@ -17,6 +17,7 @@ async function annEdits({ member, open }) {
   await tab.find('secret');
   await tab.hasMatches('ann/secret-key');
   await tab.edit('secret-edit');
+  await tab.says('These are all revisions');
   // A watch that began after the end of the login would ask for a new one before the scenario expects that.
   await tab.isLive();
   return tab;
@@ -143,6 +144,66 @@ module.exports = {
     await annReturns(world, tab);
     await tab.page.reload();
     await tab.button('Log in').waitFor();
+  },
+
+  async an_ended_login_says_what_was_not_done({ member, open }) {
+    // The next older change is a deletion, which only a watch tells.
+    await member.put('ann/k', 'first');
+    await member.delete('ann/k');
+    for (let number = 0; number < 10; number += 1) await member.put('ann/k', 'v');
+    await member.addUsers(ANN);
+    const tab = await open('ann/k');
+    const rows = (count) => until(() => tab.page.locator('#history li').count(), count);
+    await tab.logIn('ann');
+    await rows(10);
+    await tab.isLive();
+    await member.endLogin('ann');
+    await tab.press('Show older revisions');
+    await tab.says('Your login has ended, so older revisions were not read.');
+    await tab.logIn('ann');
+    await tab.says('These are all revisions');
+    await rows(12);
+    await tab.isLive();
+    await member.endLogin('ann');
+    await tab.answering('accept', () => tab.press('Delete'));
+    await tab.says('Your login has ended, so the key was not deleted.');
+    await tab.logIn('ann');
+    await tab.says('Not deleted, because the login had ended.');
+    assert.strictEqual((await member.get('ann/k')).version, 10);
+  },
+
+  async with_a_login_old_readings_have_their_time({ member, open }) {
+    await member.put('ann/k', 'one');
+    const revision = await member.put('ann/k', 'two');
+    await member.addUsers(ANN);
+    const tab = await open('ann/k');
+    await tab.logIn('ann');
+    await tab.page.getByText('What fills the store').click();
+    await tab.says(/^Counted at \d/);
+    await tab.says(/^Checked for compaction at \d/);
+    await member.put('ann/other');
+    await member.call('kv/compaction', { revision });
+    await tab.press('Count again');
+    await tab.says('Total 2 keys');
+    await tab.press('Check now');
+    await tab.hasHistory([revision, '3 bytes']);
+  },
+
+  async a_user_gets_only_the_buttons_that_work(world) {
+    const { member } = world;
+    await member.putMany(['mine', 'theirs'], 'v');
+    const tab = await loggedIn(world, [['\0', '\0', 'READ']]);
+    const offers = (...names) => until(() => tab.page.getByRole('button', { name: /^(New key|Edit|Delete|Create)$/ }).allTextContents(), names);
+    await tab.item('mine').click();
+    await tab.shows('v');
+    await offers();
+    await member.permit('ann', ['mine']);
+    await tab.page.getByText('What you may read').click();
+    await tab.press('Check again');
+    await offers('New key', 'Edit', 'Delete');
+    await tab.item('theirs').click();
+    await tab.shows('v');
+    await offers('New key');
   },
 
   async a_revoked_role_takes_its_keys_from_the_page(world) {

@@ -28,7 +28,7 @@ async function until(read, expected = true) {
   }
 }
 
-/** A cluster of one, and a client that calls it as a program does. */
+/** A member, by default a cluster of one, and a client that calls it as a program does. */
 class Member {
   folder = fs.mkdtempSync(path.join(os.tmpdir(), 'setstone-browser-'));
   address = null;
@@ -36,7 +36,8 @@ class Member {
   #token = null;
 
   async start(...options) {
-    const ports = ['client', 'peer', 'admin'].map((port) => `--listen-${port}=127.0.0.1:0`);
+    const unnamed = ['client', 'peer', 'admin'].filter((port) => !options.some((flag) => flag.startsWith(`--listen-${port}`)));
+    const ports = unnamed.map((port) => `--listen-${port}=127.0.0.1:0`);
     const flags = [`--data-dir=${this.folder}/data`, '--log-format=json', '--bcrypt-cost=4', ...ports, ...options];
     this.#process = spawn(process.env.SETSTONE_BIN, ['serve', '--exit-with-stdin', ...flags], { stdio: ['pipe', 'ignore', 'pipe'] });
     this.address = await new Promise((resolve, reject) => {
@@ -49,6 +50,13 @@ class Member {
     });
     await until(async () => (await fetch(`http://${this.address}/health`)).ok);
     if (this.#token) await this.#logIn();
+  }
+
+  /** Starts again with an empty disk. */
+  async reset(...options) {
+    await this.kill();
+    fs.rmSync(`${this.folder}/data`, { recursive: true, force: true });
+    await this.start(...options);
   }
 
   async kill() {
@@ -91,7 +99,7 @@ class Member {
     return ((await this.call('lease/leases', {})).leases ?? []).map(({ ID }) => ID);
   }
 
-  /** Enables authentication. Each user has its name as password, and a role of that name with these `[key, end]`. */
+  /** Enables authentication. Each user has its name as password, and a role of that name with these `[key, end, type]`. */
   async addUsers(users) {
     for (const [name, ranges] of Object.entries({ root: [], ...users })) {
       await this.call('auth/user/add', { name, password: name });
@@ -103,8 +111,8 @@ class Member {
     await this.#logIn();
   }
 
-  permit(name, [key, end = '']) {
-    return this.call('auth/role/grant', { name, perm: { permType: 'READWRITE', key: base64(key), range_end: base64(end) } });
+  permit(name, [key, end = '', permType = 'READWRITE']) {
+    return this.call('auth/role/grant', { name, perm: { permType, key: base64(key), range_end: base64(end) } });
   }
 
   /** Ends the user's tokens, as their expiry does, by setting the same password. */
@@ -140,6 +148,18 @@ class Tab {
   hasTree = (...names) => until(() => this.page.getByRole('treeitem').evaluateAll((all) => all.map((item) => item.ariaLabel)), names);
   hasMatches = (...keys) => this.lists('#found li', keys);
   hasHistory = (...rows) => this.lists('#history li', rows.map(([revision, what]) => `Revision ${revision}: ${what}`));
+
+  link = (name) => this.page.getByRole('link', { name, exact: true });
+  isAt = (place) => until(() => this.page.evaluate('location.hash'), place);
+
+  /** Presses a button, and returns what it has copied. */
+  async copied(name) {
+    await this.page.evaluate(() => {
+      navigator.clipboard.writeText = async (text) => { globalThis.copied = text; };
+    });
+    await this.press(name);
+    return this.page.evaluate('globalThis.copied');
+  }
 
   async edit(text) {
     await this.press('Edit');
@@ -196,6 +216,7 @@ class World {
   /** How the proxy listens. A scenario may change it before its first tab. */
   front = { tls: /tls/.test(process.env.KEYS_PROXY), upgrades: !/no-upgrade/.test(process.env.KEYS_PROXY) };
   url = null;
+  #others = [];
   #faults = [];
   #browser;
   #context;
@@ -214,6 +235,9 @@ class World {
     await this.picture(this.#name);
     assert.deepStrictEqual(this.#faults, []);
   }
+
+  /** Returns a further member, which is not started yet. */
+  another = () => this.#others[this.#others.push(new Member()) - 1];
 
   /** Opens a tab, at a key if one is given. */
   open = async (key) => {
@@ -240,8 +264,10 @@ class World {
   async close() {
     await this.#context?.close();
     this.proxy.close();
-    await this.member.kill();
-    fs.rmSync(this.member.folder, { recursive: true });
+    for (const member of [this.member, ...this.#others]) {
+      await member.kill();
+      fs.rmSync(member.folder, { recursive: true });
+    }
   }
 }
 
