@@ -133,9 +133,15 @@ async function relayedMembers(flagsOf = () => []) {
 // Starts a cluster of one, and waits until it is ready.
 async function single(...flags) {
   const [client, peer, admin] = (await freePorts(3)).map((port) => `${HOST}:${port}`);
-  start(['serve', '--memory', '--exit-with-stdin', `--listen-client=${client}`, `--listen-peer=${peer}`, `--listen-admin=${admin}`, ...flags]);
+  const words = ['serve', '--memory', '--exit-with-stdin', `--listen-client=${client}`, `--listen-peer=${peer}`, `--listen-admin=${admin}`, ...flags];
+  const first = start(words);
   await ready(`http://${admin}/`);
-  return { endpoint: client, url: `http://${admin}/` };
+  const replace = async () => {
+    first.kill('SIGKILL');
+    await once(first, 'exit');
+    start(words);
+  };
+  return { endpoint: client, url: `http://${admin}/`, replace };
 }
 
 async function ready(url) {
@@ -329,6 +335,8 @@ const scenarios = {
     start(['standby', 'follow', '--from', primary.endpoint, '--endpoints', standby.endpoint]);
     const { disk } = await json(`${primary.url}status`);
     await page.getByText(new RegExp(`^It follows the cluster ${disk.cluster.replace(/^0+/, '')}, and is \\d+ s`)).waitFor();
+    await primary.replace();
+    await headline(page, 'Standby, read-only. It has halted, and copies nothing');
   },
 
   async a_full_store_names_its_quota_and_the_cure() {

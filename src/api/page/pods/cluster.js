@@ -29,7 +29,7 @@
  * @property {?string} role
  * @property {?string} follows
  * @property {boolean} awaitsSource
- * @property {?{seconds: ?number, revisions: ?number}} lag
+ * @property {?{seconds: ?number, revisions: ?number, halted: boolean}} lag
  */
 
 /**
@@ -132,7 +132,7 @@ function headline(pods, { leader, members, view }) {
   }
   if (!leader) return bad(isStandby ? "Standby, read-only. Without a leader, it copies nothing" : "Clients cannot write, and ordinary reads fail");
   if (!pods.some((pod) => pod.status?.serving)) return bad("No pod serves clients, so they can neither read nor write");
-  if (view.role === "halted") return bad("Standby, read-only. It has halted, and copies nothing");
+  if (view.role === "halted" || (isStandby && view.lag?.halted)) return bad("Standby, read-only. It has halted, and copies nothing");
   if (isStandby) return { text: "Standby, read-only", look: "" };
   if (view.raisedAlarms.some(({ kind }) => kind === "NOSPACE")) return bad("Out of space: clients can read and delete, but cannot write");
   if (view.role === "drill") return { text: "Open for a drill: clients can read and write", look: "warn" };
