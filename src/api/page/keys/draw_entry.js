@@ -82,7 +82,7 @@ function entryShape(session) {
         h("h2", { id: "entry-title", class: "code", tabindex: "-1" }, title),
         !editor && copyButton(entry ? "Copy key" : "Copy prefix", entry?.key ?? folder, nameOf)),
       failureLine(entry?.job, "the key"),
-      editor ? editorShape(session, editor) : entry ? viewShape(session, entry) : folderShape(session.folders.get(folder))),
+      editor ? editorShape(session, editor) : entry ? viewShape(session, entry) : folderShape(session, session.folders.get(folder))),
     entry?.history && historyShape(entry, entry.history, editor !== null));
 }
 
@@ -92,10 +92,14 @@ function breadcrumbsShape(prefixes) {
   return h("nav", { id: "breadcrumbs", "aria-label": "Breadcrumbs" }, h("ol", {}, [linkTo("All keys", ""), ...links].map((link) => h("li", {}, link))));
 }
 
-/** @param {Folder | undefined} folder */
-function folderShape(folder) {
+/**
+ * @param {Session} session
+ * @param {Folder | undefined} folder
+ */
+function folderShape(session, folder) {
   if (!folder) return null;
   const { prefix, items } = folder;
+  const emptiness = mayReadAll(session, prefix) ? "This folder has no keys." : "This folder has no keys that you may read.";
   const readOn = () => {
     folder.wanted = items.length + ITEMS;
   };
@@ -103,7 +107,7 @@ function folderShape(folder) {
     h("ul", { class: "code" }, items.map(({ start, isFolder }) => (
       h("li", { key: start }, linkTo(itemName(prefix, start), placeOf(start, isFolder ? "folder" : "key")))
     ))),
-    isReadWhole(folder) ? items.length === 0 && h("p", { class: "quiet" }, "This folder has no keys.") : !lacksItems(folder) && button("Show more", readOn));
+    isReadWhole(folder) ? items.length === 0 && h("p", { class: "quiet" }, emptiness) : !lacksItems(folder) && button("Show more", readOn));
 }
 
 /** @param {Entry} entry */

@@ -82,7 +82,7 @@ const itemName = (prefix, start) => nameOf(start.slice(prefix.length)) || "(the 
 function treeShape(session) {
   const rows = rowsOf(session);
   if (session.spans?.length === 0) return null;
-  if (rows.length === 0) return h("p", { key: "empty", class: "quiet" }, "There are no keys.");
+  if (rows.length === 0) return h("p", { key: "empty", class: "quiet" }, mayReadAll(session, "") ? "There are no keys." : "There are no keys that you may read.");
   const { cursor } = session;
   const selected = session.entry ? `key ${session.entry.key}` : `folder ${session.folder}`;
   const stop = rows.find((row) => row.id === cursor?.id) ?? rows.find((row) => row.start >= (cursor?.start ?? "")) ?? rows.at(-1);

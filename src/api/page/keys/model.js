@@ -215,6 +215,12 @@ function changedSoon() {
 const totalKeys = (session) => (session.spans ?? []).reduce((sum, span) => sum + span.keys, 0);
 
 /**
+ * Returns whether the user may read every key that begins with a prefix.
+ * @type {(session: Session, prefix: string) => boolean}
+ */
+const mayReadAll = (session, prefix) => (spanOf(session, prefix || "\0")?.end ?? "") >= endOf(prefix);
+
+/**
  * Returns whether the user may write any key of a range.
  * @type {(session: Session, from: string, end?: string) => boolean}
  */

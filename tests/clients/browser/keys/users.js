@@ -252,6 +252,16 @@ module.exports = {
     await tab.hasMatches(...keys);
   },
 
+  async a_folder_is_not_called_empty_for_lack_of_a_permission(world) {
+    await world.member.putMany(['hidden/k', 'part/hidden']);
+    const tab = await loggedIn(world, [['mine/', 'mine0'], ['part/mine']]);
+    await tab.says('There are no keys that you may read.');
+    for (const [folder, text] of [['hidden/', 'no keys that you may read.'], ['mine/', 'no keys.'], ['part/', 'no keys that you may read.']]) {
+      await tab.page.evaluate(`location.hash = '#folder=${folder}'`);
+      await tab.lists('#entry-title, #contents p', [folder, `This folder has ${text}`]);
+    }
+  },
+
   async a_user_may_read_nothing(world) {
     await world.member.put('k');
     const tab = await loggedIn(world, []);
