@@ -72,14 +72,17 @@ function withSpacesOf(original, edited) {
   const kindOf = (token = "") => ("{}[],:".includes(token) ? token : "value");
   // New tokens follow the style of the first comma and colon.
   const style = new Map([",", ":"].map((mark) => [mark, oldTokens.includes(mark) ? old[oldTokens.indexOf(mark) + 1][1] : ""]));
+  const hasComment = tokens.some((token) => /^(?!").*(\/\/|#)/.test(token));
   const spaceBefore = (/** @type {number} */ at) => {
     const origin = origins[at];
-    // In invalid JSON, a space may belong to a broken string, or keep two values apart.
+    // In invalid JSON, a space may belong to a broken string, end a comment, or keep two values apart.
+    const isBetweenValues = kindOf(tokens[at - 1]) === "value" && kindOf(tokens[at]) === "value";
+    const isLayout = isValid || (now[at][1].includes("\n") && !hasComment && !isBetweenValues);
     const resembles = (/** @type {number} */ back) => (
-      isValid ? kindOf(tokens[at - back]) === kindOf(oldTokens[origin - back]) : tokens[at - back] === oldTokens[origin - back]
+      isLayout ? kindOf(tokens[at - back]) === kindOf(oldTokens[origin - back]) : tokens[at - back] === oldTokens[origin - back]
     );
     if (origin >= 0 && resembles(0) && resembles(1)) return old[origin][1];
-    return isValid ? (style.get(tokens[at - 1]) ?? "") : now[at][1];
+    return isLayout ? (style.get(tokens[at - 1]) ?? "") : now[at][1];
   };
   return tokens.map((token, at) => spaceBefore(at) + token).join("") + original.slice(original.trimEnd().length);
 }

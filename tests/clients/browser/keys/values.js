@@ -62,6 +62,25 @@ module.exports = {
     assert.match((await member.get('k')).value, /^\{"a":\s*"one two,"b":2\}$/);
   },
 
+  async invalid_json_is_saved_without_the_indents_of_the_editor({ member, open }) {
+    const tab = await open();
+    for (const [number, [from, to, expected]] of [
+      ['"b": 2', '"b": 2,', '{"a":"x  y","b":2,}'],
+      ['"a"', '"a', '{"a: "x  y","b":2}'],
+      ['"b": 2', '"b": 2\n3', '{"a":"x  y","b":2\n3}'],
+      ['"b": 2', '"b": 2 // note', '{"a":"x  y","b":2 // note\n}'],
+    ].entries()) {
+      await member.put(`k${number}`, '{"a":"x  y","b":2}');
+      await tab.item(`k${number}`).click();
+      await tab.lists('#entry-title', [`k${number}`]);
+      await tab.press('Edit');
+      await tab.field.fill((await tab.field.inputValue()).replace(from, to));
+      await tab.answering('accept', () => tab.press('Save'));
+      await tab.says('Saved as revision');
+      assert.strictEqual((await member.get(`k${number}`)).value, expected);
+    }
+  },
+
   /** Prints the times, which no assertion judges. */
   async a_megabyte_opens({ member, open }) {
     const json = JSON.stringify(Array.from({ length: 22000 }, (_, id) => ({ id, name: `grün ${id}`, tags: [1, 2] })));
