@@ -13,6 +13,8 @@ function draw() {
       !login && linkShape(session),
       !login && session.user !== null && button("Log out", logOut, { id: "logout" })),
     outage && h("p", { id: "outage", class: "notice", role: "alert" }, outage),
+    !outage && model.isFull && h("p", { id: "full", class: "notice", role: "alert" },
+      "The store is out of space: you can read and delete keys, but not save them. ", h("code", {}, "setstone status"), " says what helps."),
     !login && session.isStandby && h("p", { id: "standby", class: "hint" }, "This cluster is a standby. It is read-only, and its copy may be old."),
     !login && websocketHint(session.link),
     h("main", { "data-open": !login && Boolean(session.entry ?? session.editor) }, content));

@@ -314,7 +314,10 @@ async function keepCheckingHealth() {
   for (; ; await pause(RETRY)) {
     if (document.hidden) continue;
     try {
-      const { health, reason } = await (await probe("health")).json();
+      const whole = await (await probe("health")).json();
+      // A full store stays current, but its alarm hides every other reason.
+      model.isFull = /NOSPACE/.test(whole.reason);
+      const { health, reason } = model.isFull ? await (await probe("health?exclude=NOSPACE")).json() : whole;
       const cause = /no leader/i.test(reason) ? "No leader answers" : `The cluster is not healthy (${visible(reason)})`;
       model.outage = health === "true" ? "" : `${cause}. The keys shown may be old, and changes may fail.`;
       const { session } = model;

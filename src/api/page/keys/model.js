@@ -7,6 +7,7 @@
  * @property {Session} session
  * @property {Login | null} login the login form. While it is shown, the session is hidden and idle
  * @property {string} outage why the keys may be old; empty while the member is healthy
+ * @property {boolean} isFull whether the alarm NOSPACE is raised
  * @property {string | null} focus ID of the element that gets the focus at the next drawing
  */
 
@@ -182,7 +183,7 @@ const newSession = (user) => ({
 });
 
 /** @type {Model} */
-const model = { session: newSession(null), login: null, outage: "", focus: null };
+const model = { session: newSession(null), login: null, outage: "", isFull: false, focus: null };
 
 /** Time for which watch events gather before they are drawn, in milliseconds. */
 const GATHERING = 200;

@@ -3,6 +3,7 @@
 
 const assert = require('node:assert');
 const { execFile, spawn } = require('node:child_process');
+const { randomBytes } = require('node:crypto');
 const { once } = require('node:events');
 const net = require('node:net');
 const { promisify } = require('node:util');
@@ -54,6 +55,20 @@ module.exports = {
     await tab.press('Save');
     await tab.shows('four');
     assert.deepStrictEqual(await member.get('k'), { value: 'four', version: 4, lease: null });
+  },
+
+  async a_full_store_stays_live_until_it_loses_its_leader({ member, another, open }) {
+    const members = [member, another()];
+    const peers = await freeAddresses(2);
+    const flags = (at) => [`--ordinal=${at}`, `--peers=${peers}`, `--listen-peer=${peers[at]}`, '--size-from=setting', '--quota-backend-bytes=1MiB'];
+    await Promise.all(members.map((one, at) => one.reset(...flags(at))));
+    for (let number = 0; await member.put(`k${number}`, randomBytes(200000)).catch(() => false); number += 1);
+    const tab = await open('k0');
+    await tab.says('The store is out of space: you can read and delete keys, but not save them.');
+    await tab.isLive();
+    await tab.omits('may be old');
+    await members[1].kill();
+    await tab.says('No leader answers.');
   },
 
   async a_standby_is_read_only_until_its_promotion({ member, another, open, picture }) {
