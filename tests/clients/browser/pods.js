@@ -315,13 +315,30 @@ const scenarios = {
     const resumes = [await pods.suspend(0), await pods.suspend(1)];
     await box(page, 'needs_operator').getByText('setstone-2: it reaches no majority').waitFor();
     assert.strictEqual(await alarming(page).count(), 1);
-    await headline(page, 'Clients cannot write, and ordinary reads fail');
+    await headline(page, 'Clients cannot write here, and ordinary reads fail');
     await summary(page, 'No majority: 2 of 3 voters are missing (setstone-0, setstone-1).');
     assert.strictEqual(await page.locator('.good').count(), 0);
     await picture(page, 'no-majority');
     resumes.forEach((resume) => resume());
     await summary(page, /^3 of 3 pods ready/);
     await headline(page, 'Clients can read and write');
+  },
+
+  async a_pod_that_is_cut_off_speaks_only_for_itself() {
+    const members = await relayedMembers();
+    const [first, , last] = members;
+    await command(['move-leader', 'm0', '--endpoints', first.endpoint]);
+    await command(['put', 'k', 'before', '--endpoints', first.endpoint]);
+    const page = await healthy(last.url);
+    last.process.kill('SIGKILL');
+    await once(last.process, 'exit');
+    // The others keep the connections that they have.
+    for (const { link } of members) link.isOpen = false;
+    last.start();
+    await summary(page, /^No leader, and no answer from /);
+    await command(['put', 'k', 'v', '--endpoints', first.endpoint]);
+    assert.strictEqual(await page.locator('#headline').textContent(), 'Clients cannot write here, and ordinary reads fail');
+    await summary(page, 'If only m2 is cut off, they may still serve clients: check that first.');
   },
 
   async a_standby_says_so() {

@@ -118,11 +118,22 @@ function isArriving(pod, cluster) {
 }
 
 /**
+ * Returns whether the pods that do not answer could have a leader among themselves.
+ * @param {Pod[]} pods
+ * @param {Cluster} cluster
+ */
+function mayBeCutOff(pods, cluster) {
+  const voting = pods.filter((pod) => cluster.members.length === 0 || cluster.members.some(({ id, learner }) => !learner && ordinalOf(id) === pod.ordinal));
+  return !cluster.leader && 2 * voting.filter((pod) => !pod.status).length > voting.length;
+}
+
+/**
  * Returns what clients can do, and the class of that text.
  * @param {Pod[]} pods
  * @param {Cluster} cluster
  */
-function headline(pods, { leader, members, view }) {
+function headline(pods, cluster) {
+  const { leader, members, view } = cluster;
   const bad = (/** @type {string} */ text) => ({ text, look: "bad" });
   const isStandby = view.role === "standby" || view.role === "halted";
   if (members.length === 0 && isOpening(ownStatus(pods))) return { text: "Starting", look: "" };
@@ -130,7 +141,8 @@ function headline(pods, { leader, members, view }) {
   if (view.raisedAlarms.some(({ kind, quarantine }) => kind === "CORRUPT" && !quarantine)) {
     return bad("Alarm CORRUPT: clients can neither read nor write");
   }
-  if (!leader) return bad(isStandby ? "Standby, read-only. Without a leader, it copies nothing" : "Clients cannot write, and ordinary reads fail");
+  const where = mayBeCutOff(pods, cluster) ? " here" : "";
+  if (!leader) return bad(isStandby ? `Standby, read-only. Without a leader, it copies nothing${where}` : `Clients cannot write${where}, and ordinary reads fail`);
   if (!pods.some((pod) => pod.status?.serving)) return bad("No pod serves clients, so they can neither read nor write");
   if (view.role === "halted" || (isStandby && view.lag?.halted)) return bad("Standby, read-only. It has halted, and copies nothing");
   if (isStandby) return { text: "Standby, read-only", look: "" };
@@ -157,14 +169,15 @@ function readiness(pods, cluster) {
   if (cluster.members.length === 0 && isOpening(own)) {
     return `${visible(own.name)} is opening its disk, so the state of the other pods is unknown.`;
   }
+  const doubt = mayBeCutOff(pods, cluster) ? ` If only ${visible(own.name)} is cut off, they may still serve clients: check that first.` : "";
   const voters = cluster.members.filter((member) => !member.learner);
   const missing = voters.filter((voter) => !pods.some((pod) => pod.status && memberOf(pod, cluster) === voter));
   if (voters.length > 0 && 2 * missing.length >= voters.length) {
     const names = missing.map((voter) => visible(voter.name || voter.id)).join(", ");
-    return `No majority: ${missing.length} of ${voters.length} voters ${missing.length === 1 ? "is" : "are"} missing (${names}).`;
+    return `No majority: ${missing.length} of ${voters.length} voters ${missing.length === 1 ? "is" : "are"} missing (${names}).${doubt}`;
   }
   const silent = pods.filter((pod) => !pod.status).map((pod) => nameOf(pod, cluster));
-  return silent.length > 0 ? `No leader, and no answer from ${silent.join(", ")}.` : `No leader, ${ready}.`;
+  return silent.length > 0 ? `No leader, and no answer from ${silent.join(", ")}.${doubt}` : `No leader, ${ready}.`;
 }
 
 /**
