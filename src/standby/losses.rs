@@ -76,7 +76,10 @@ pub(super) async fn of_drill(to: &mut Target) -> Result<Done, Error> {
 
 /// Returns the revision of the source, and what a person must know of it. A wrong password must not look like a lost region.
 async fn glance(old: &Old) -> Result<(Option<i64>, String), Error> {
-    Ok(match timeout(limits::STANDBY_GLANCE, old.probe()).await {
+    // The probe repeats its call until the timeout, and so hides the reason.
+    let (probed, tls_error) =
+        futures::join!(timeout(limits::STANDBY_GLANCE, old.probe()), old.tls_error(limits::STANDBY_GLANCE));
+    Ok(match probed {
         Ok(Ok((_, theirs))) => {
             let state = if theirs.is_writable() { "still accepts writes, and is" } else { "is" };
             (Some(theirs.revision), format!("{state} at revision {}", theirs.revision))
@@ -86,6 +89,7 @@ async fn glance(old: &Old) -> Result<(Option<i64>, String), Error> {
             (None, format!("may still accept writes, but cannot be read ({error})"))
         }
         Err(_) => {
+            tls_error.as_ref().map_or(Ok(()), forced::check_may_be_lost)?;
             (None, format!("may still accept writes, but gives no answer in {:?}", limits::STANDBY_GLANCE))
         }
     })

@@ -107,11 +107,7 @@ pub(crate) fn may_pass(error: &Error) -> bool {
 
 /// Returns whether an error leaves open that the cluster is lost. A server that disagrees about TLS has answered.
 pub(crate) fn may_be_lost(error: &Error) -> bool {
-    let disagrees = matches!(
-        Reason::of(error),
-        Reason::CertificateRefused | Reason::CertificateInvalid | Reason::TlsMismatch
-    );
-    may_pass(error) && !disagrees
+    may_pass(error) && !Reason::of(error).is_tls()
 }
 
 #[cfg(test)]

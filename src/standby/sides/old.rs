@@ -75,6 +75,18 @@ impl Old {
         probe.await.map_err(cannot("read from the source at --from"))
     }
 
+    /// Asks each endpoint once. Returns the error of one that disagrees about TLS within `limit`.
+    pub async fn tls_error(&self, limit: std::time::Duration) -> Option<Error> {
+        let asked =
+            self.0.connections().iter().map(|endpoint| tokio::time::timeout(limit, endpoint.status()));
+        let answers = futures::future::join_all(asked).await;
+        answers
+            .into_iter()
+            .flatten()
+            .filter_map(Result::err)
+            .find(|error| crate::error::Reason::of(error).is_tls())
+    }
+
     /// Returns the cluster id, and the revision after all acknowledged writes.
     pub async fn newest(&self) -> Result<(u64, i64), Error> {
         let header = self.read(0).await?;

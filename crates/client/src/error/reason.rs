@@ -200,6 +200,11 @@ impl Reason {
             || matches!(self, Self::NoLeader | Self::Busy | Self::NoBackend | Self::Refused(Refusal::Corrupt))
     }
 
+    /// Returns whether a server has answered, but disagrees about TLS.
+    pub fn is_tls(self) -> bool {
+        matches!(self, Self::CertificateRefused | Self::CertificateInvalid | Self::TlsMismatch)
+    }
+
     /// Returns whether the call was not executed, and may succeed with a new token. etcd finds the user empty if
     /// authentication was disabled when the client asked for a token.
     pub(crate) fn rejects_token(self) -> bool {

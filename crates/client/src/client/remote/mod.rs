@@ -219,10 +219,7 @@ impl Remote {
             attempt += 1;
             let pause = retry::pause(attempt, self.0.connections.len(), self.0.random.next_u64());
             tracing::debug!(%error, attempt, ?pause, "request failed; retrying");
-            // Other attempts at such a member may only see that the connection is closed.
-            if Reason::of(&last) != Reason::CertificateRefused {
-                last = error;
-            }
+            last = retry::more_telling(last, error);
             tokio::time::sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         }
     }

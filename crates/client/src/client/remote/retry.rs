@@ -59,6 +59,12 @@ pub(crate) fn with_earlier_cause(error: Error, earlier: &Error) -> Error {
     }
 }
 
+/// Returns the error to report for two attempts. One about TLS stays, because other attempts may only find a member down, or
+/// its connection closed.
+pub(crate) fn more_telling(earlier: Error, later: Error) -> Error {
+    if Reason::of(&earlier).is_tls() { earlier } else { later }
+}
+
 /// Returns the pause before a retry; `attempt` is 1 for the first one. There is no pause until every endpoint
 /// was tried once. After that the pause doubles each time, and `random` spreads it over its upper half.
 pub(crate) fn pause(attempt: u32, endpoints: usize, random: u64) -> Duration {
@@ -110,6 +116,14 @@ mod tests {
         ] {
             assert_eq!(is_safe(&error, kind), expected, "{error:?} {kind:?}");
         }
+    }
+
+    #[test]
+    fn a_member_that_is_down_hides_no_wrong_certificate() {
+        let down = remote(Code::Unavailable, "b:1: connection refused", false);
+        let untrusted = remote(Code::Unavailable, "a:1: invalid peer certificate: UnknownIssuer", false);
+        assert_eq!(more_telling(untrusted.clone(), down.clone()), untrusted);
+        assert_eq!(more_telling(down, untrusted.clone()), untrusted);
     }
 
     #[test]
