@@ -107,13 +107,15 @@ impl Row {
 
 /// Returns the problem of a member whose status could not be read.
 fn problem_of_failure(name: &str, error: &Error) -> Problem {
-    if Reason::of(error) != Reason::NoLeader {
-        return Code::NoAnswer.at(name, advice::explain(error));
-    }
+    let text = match Reason::of(error) {
+        Reason::NoLeader => "it reaches no leader, and so cannot check a login".into(),
+        Reason::Starting => advice::describe(error),
+        _ => return Code::NoAnswer.at(name, advice::explain(error)),
+    };
     // The member runs, and the usual advice would name this command.
     Problem {
         next_step: format!("ask its admin port for the reason: `setstone status --admin HOST:{ADMIN_PORT}`"),
-        ..Code::NoAnswer.at(name, "it reaches no leader, and so cannot check a login")
+        ..Code::NoAnswer.at(name, text)
     }
 }
 
@@ -401,11 +403,15 @@ mod tests {
     use super::{Code, Error, problem_of_failure, problem_text};
 
     #[test]
-    fn a_member_without_a_leader_is_asked_at_its_admin_port() {
-        let error = Error::Remote { code: 14, text: "etcdserver: no leader".into(), outcome_unknown: false };
-        let problem = problem_of_failure("b", &error);
-        assert!(problem.next_step.contains("`setstone status --admin HOST:2381`"), "{problem:?}");
-        assert!(!problem.text.contains("setstone status"), "{problem:?}");
+    fn a_member_that_starts_or_has_no_leader_is_asked_at_its_admin_port() {
+        for text in ["etcdserver: no leader", "etcdserver: the member is starting: its volume is short"] {
+            let problem = problem_of_failure(
+                "b",
+                &Error::Remote { code: 14, text: text.into(), outcome_unknown: false },
+            );
+            assert!(problem.next_step.contains("`setstone status --admin HOST:2381`"), "{problem:?}");
+            assert!(!problem.text.contains("setstone status"), "{problem:?}");
+        }
     }
 
     #[test]
