@@ -320,7 +320,7 @@ fn describe(
     };
     format!(
         "bring the missing members back with their disks ({}). Recover only if these are gone for good, because that can \
-         lose acknowledged writes: {name} has the newest data (entry {} of term {}), and {command} continues the cluster \
+         lose acknowledged writes: {name} has the newest data of those that answer (entry {} of term {}), and {command} continues the cluster \
          from it",
         list(&missing),
         last.index,
