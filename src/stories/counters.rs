@@ -101,3 +101,13 @@ async fn steps_without_a_quorum_fail_within_the_timeout_and_count_nothing() {
     assert_eq!(store.increment("n", 1).await, Ok(1));
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn windows_that_end_in_the_same_second_share_a_commit() {
+    let cluster = Cluster::start(1).await;
+    let store = cluster.client();
+    let steps = (0..100).map(|late| store.increment_with_ttl("n", 1, WINDOW - Duration::from_millis(late)));
+    assert_eq!(BTreeSet::from_iter(try_join_all(steps).await.unwrap()), (1..=100).collect());
+    assert_eq!(Kv::get(&store, "n").await.unwrap().unwrap().version, 1);
+    cluster.shutdown().await;
+}

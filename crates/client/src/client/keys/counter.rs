@@ -11,6 +11,7 @@ use super::key_queues::{Deadlines, join_batch};
 use super::steps::{Batch, Step, Terms};
 use super::typed;
 use super::update::{self, Write};
+use crate::client::coordination::clock::whole_seconds;
 use crate::client::{Client, KeyValue};
 use crate::error::Error;
 
@@ -21,6 +22,8 @@ pub(crate) async fn increment<C: Client + ?Sized>(
     amount: i64,
     window: Option<Duration>,
 ) -> Result<i64, Error> {
+    // As its lease has it. A caller may pass the time until the end of the minute, which differs in each step.
+    let window = window.map(|window| Duration::from_secs(whole_seconds(window).unsigned_abs()));
     let (deadlines, (step, receipt)) = (Deadlines::of(store), Step::new(amount));
     let Some(owned) = store.to_keyspace() else {
         // No task can borrow a client that a program has implemented.
