@@ -106,8 +106,25 @@ async fn steps_without_a_quorum_fail_within_the_timeout_and_count_nothing() {
 async fn windows_that_end_in_the_same_second_share_a_commit() {
     let cluster = Cluster::start(1).await;
     let store = cluster.client();
-    let steps = (0..100).map(|late| store.increment_with_ttl("n", 1, WINDOW - Duration::from_millis(late)));
+    let steps = (0..100)
+        .map(|late| store.increment_with_ttl("n", 1, WINDOW.saturating_sub(Duration::from_millis(late))));
     assert_eq!(BTreeSet::from_iter(try_join_all(steps).await.unwrap()), (1..=100).collect());
     assert_eq!(Kv::get(&store, "n").await.unwrap().unwrap().version, 1);
+    cluster.shutdown().await;
+}
+
+#[apply(story!)]
+async fn a_step_outlasts_the_timeout_of_the_step_that_it_has_joined() {
+    let cluster = Cluster::start(1).await;
+    let store = cluster.client();
+    assert_eq!(store.increment("n", 1).await, Ok(1));
+    let delay = |delay| cluster.client_link(cluster.address(0), |link| link.requests.delay = delay);
+    delay(CALLER_TIMEOUT + Duration::from_secs(1));
+    let (first, late) = tokio::join!(store.increment("n", 10), async {
+        advance(CALLER_TIMEOUT.saturating_sub(Duration::from_secs(1))).await;
+        delay(Duration::ZERO);
+        store.increment("n", 1).await
+    });
+    assert_eq!((first.unwrap_err().kind(), late), (ErrorKind::Unavailable, Ok(2)));
     cluster.shutdown().await;
 }

@@ -25,6 +25,8 @@ pub(super) struct Terms {
 #[derive(Debug)]
 pub(super) struct Step {
     pub(super) amount: i64,
+    /// Time until which its caller would join another commit.
+    pub(super) until: Instant,
     pub(super) reply: oneshot::Sender<Counted>,
     /// Set by the commit that takes the step, or by its caller who gives up. The first of them decides.
     is_decided: Arc<AtomicBool>,
@@ -37,9 +39,12 @@ pub(super) struct Receipt {
 }
 
 impl Step {
-    pub(super) fn new(amount: i64) -> (Self, Receipt) {
+    pub(super) fn new(amount: i64, until: Instant) -> (Self, Receipt) {
         let ((reply, replied), is_decided) = (oneshot::channel(), Arc::<AtomicBool>::default());
-        (Self { amount, reply, is_decided: is_decided.clone() }, Receipt { reply: replied, is_decided })
+        (
+            Self { amount, until, reply, is_decided: is_decided.clone() },
+            Receipt { reply: replied, is_decided },
+        )
     }
 
     /// Returns whether a commit may have this step, because its caller still waits.
