@@ -17,6 +17,11 @@ impl Executor {
         Self(runtime)
     }
 
+    /// Returns the threads of the member, if it has its own.
+    pub(super) fn runtime(&self) -> Option<Handle> {
+        self.0.clone()
+    }
+
     /// Returns whether futures run apart from the caller's task.
     pub(super) fn is_apart(&self) -> bool {
         self.0.is_some()

@@ -70,7 +70,8 @@ pub(super) enum Effect {
 impl Embedded {
     /// Creates the client of a node.
     pub(crate) fn linked(link: watch::Receiver<Link>, executor: Executor, tasks: SingleTasks) -> Self {
-        Self { link, executor, queues: KeyQueues::of_member(tasks), cached_reads: Arc::default() }
+        let queues = KeyQueues::of_member(tasks, executor.runtime());
+        Self { link, executor, queues, cached_reads: Arc::default() }
     }
 
     /// Reads a key on the caller's thread, if the member can answer at once.

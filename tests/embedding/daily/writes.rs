@@ -234,3 +234,21 @@ async fn too_many_operations_name_their_setting(store: &Keyspace) {
         assert_eq!(text, "etcdserver: too many operations in txn request");
     }
 }
+
+#[tokio::test]
+async fn a_step_that_was_given_up_on_an_idle_runtime_holds_up_no_other() {
+    let node = setstone::Node::builder().in_memory().start().await.unwrap();
+    let store = node.client();
+    let idle = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    {
+        let _entered = idle.enter();
+        assert!(futures::FutureExt::now_or_never(store.increment("n", 0)).is_none_or(|sum| sum == Ok(0)));
+    }
+    let sum = store.increment("n", 1).await;
+    idle.shutdown_background();
+    assert_eq!(sum, Ok(1));
+    node.shutdown().await;
+    assert_eq!(store.increment("n", 1).await, Err(setstone::Error::Stopped));
+    drop(node);
+    assert_eq!(store.increment("n", 1).await, Err(setstone::Error::Stopped));
+}

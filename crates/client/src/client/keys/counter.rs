@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::key_queues::{Deadlines, join_batch};
+use super::key_queues::{Deadlines, join_batch, runtime_of};
 use super::steps::{Batch, Step, Terms};
 use super::typed;
 use super::update::{self, Write};
@@ -36,7 +36,7 @@ pub(crate) async fn increment<C: Client + ?Sized>(
         let (step, receipt) = Step::new(amount, deadlines.turn);
         if let Some(batch) = join_batch(store, &key, Terms { fences: owned.fences(), window }, step) {
             let (owned, key) = (owned.clone(), key.clone());
-            tokio::spawn(async move { commit(&owned, key, &batch, deadlines).await });
+            runtime_of(store).spawn(async move { commit(&owned, key, &batch, deadlines).await });
         }
         match receipt.wait(deadlines.end).await {
             Err(Error::TimedOut) if Instant::now() < deadlines.turn => {}

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -41,6 +42,8 @@ const LONG_GAPS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_
 pub struct KeyQueues {
     /// Time for one call of the client, if it is not [`CALLER_TIMEOUT`].
     timeout: Option<Duration>,
+    /// The threads of the member, if it has its own.
+    runtime: Option<Handle>,
     table: Arc<Mutex<Table>>,
     leases: Arc<Mutex<LeasePool>>,
     pub(crate) tasks: SingleTasks,
@@ -64,8 +67,8 @@ struct Queue {
 
 impl KeyQueues {
     /// Returns the queues of a member's own client, whose single tasks end with that member.
-    pub fn of_member(tasks: SingleTasks) -> Self {
-        Self { tasks, ..Self::default() }
+    pub fn of_member(tasks: SingleTasks, runtime: Option<Handle>) -> Self {
+        Self { runtime, tasks, ..Self::default() }
     }
 
     /// Returns the queues of a remote client with this timeout.
@@ -136,6 +139,13 @@ pub(super) fn join_batch<C: Client + ?Sized>(
     step: Step,
 ) -> Option<Arc<Batch>> {
     queue_of(store, key).batches.lock().join(terms, step)
+}
+
+/// Returns the runtime for a task that several callers wait for. That of one caller may be blocked or idle, whereas the
+/// threads of a member run until it has stopped.
+pub(super) fn runtime_of<C: Client + ?Sized>(store: &C) -> Handle {
+    let queues = queues_of(store).0;
+    queues.runtime.clone().filter(|_| !queues.tasks.ending.is_cancelled()).unwrap_or_else(Handle::current)
 }
 
 /// Returns the time for one call of a store.
