@@ -90,3 +90,25 @@ async fn a_shutdown_waits_for_short_jobs_and_releases_long_ones() {
     assert_eq!((counts.waiting, counts.total()), (2, 2));
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_shutdown_also_drains_the_handlers_that_have_completed_their_jobs() {
+    let mut cluster = Cluster::start(1).await;
+    let store = cluster.node(0).client();
+    let queue = Queue::<u32>::new(store.clone(), "q", TTL);
+    try_join_all([2, 600].iter().map(|seconds| queue.push(seconds))).await.unwrap();
+    let workers = tokio::spawn(queue.work(2, async move |job| {
+        job.complete(async |_| Ok(())).await?;
+        advance(*job.value() * SECOND).await;
+        store.increment("finished", 1).await?;
+        Ok(())
+    }));
+    advance(SECOND).await;
+    let begin = Instant::now();
+    cluster.stop(0).await;
+    assert_eq!(workers.await.unwrap(), Err(Error::Stopped));
+    assert_took(begin, 2 * SECOND..=10 * SECOND);
+    cluster.start_again(0).await;
+    assert_eq!(cluster.client().typed().get("finished").await, Ok(Some(1)));
+    cluster.shutdown().await;
+}

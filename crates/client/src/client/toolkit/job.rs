@@ -15,6 +15,7 @@ use super::claim::{Claim, Ending, Reporter, log_if_set_aside};
 use super::commit::Commit;
 use super::layout::{Place, ranges};
 use super::worker::Workers;
+use crate::client::coordination::singleton::NOTICE;
 use crate::client::keys::transact;
 use crate::client::txn::{always, get};
 use crate::client::{Client, Refusal, Short, Tx, Watch, Watched};
@@ -74,6 +75,14 @@ impl<T> Job<T> {
     /// Returns a second handle of this claim. The job fails when both are dropped.
     pub(super) fn share(&self) -> Job<()> {
         Job { value: (), claim: self.claim.clone(), slot: self.slot.clone(), watched_from: OnceLock::new() }
+    }
+
+    /// Waits until the member has shut down for longer than any claim lasts. Its stop waits while this future is alive.
+    pub(super) async fn drained(&self) {
+        let tasks = &self.claim.workers.tasks;
+        let _running = tasks.places.token();
+        tasks.ending.cancelled().await;
+        sleep(self.claim.policy.drain + NOTICE).await;
     }
 
     pub(super) fn is_ended(&self) -> bool {

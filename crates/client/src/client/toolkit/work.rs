@@ -1,7 +1,7 @@
 //! The loop that claims jobs and runs a handler for each.
 
 use std::fmt;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use tokio::task::JoinSet;
@@ -68,7 +68,8 @@ impl Work {
     }
 
     /// Works until `stop` completes. Then it claims no further job, waits for the handlers that run, and returns `Ok`.
-    /// [`Queue::with_time_limit`](super::Queue::with_time_limit) bounds that wait.
+    /// [`Queue::with_time_limit`](super::Queue::with_time_limit) bounds that wait, except for what a handler does
+    /// after it has ended its attempt.
     ///
     /// # Errors
     /// Those of [`Queue::work`](super::Queue::work).
@@ -88,18 +89,17 @@ where
     F: Future<Output = Result<(), TaskError>>,
 {
     let claim = job.share();
-    let result = {
-        let mut handling = pin!(failures::finish(failures::begin(|| handler(job))));
-        tokio::select! {
-            biased;
-            () = claim.lost() => {
-                if !claim.is_ended() {
-                    return tracing::info!(job = claim.id(), "a job is lost, and its handler is cancelled");
-                }
-                handling.await
-            }
-            result = &mut handling => result,
+    let lost = async {
+        claim.lost().await;
+        if claim.is_ended() {
+            std::future::pending::<()>().await;
         }
+    };
+    let result = tokio::select! {
+        biased;
+        () = lost => return tracing::info!(job = claim.id(), "a job is lost, and its handler is cancelled"),
+        result = failures::finish(failures::begin(|| handler(job))) => result,
+        () = claim.drained() => return tracing::info!(job = claim.id(), "a handler is cancelled by a shutdown"),
     };
     if let Err(error) = &result {
         tracing::warn!(
