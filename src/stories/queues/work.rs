@@ -112,3 +112,26 @@ async fn a_shutdown_also_drains_the_handlers_that_have_completed_their_jobs() {
     assert_eq!(cluster.client().typed().get("finished").await, Ok(Some(1)));
     cluster.shutdown().await;
 }
+
+#[apply(story!)]
+async fn a_handler_goes_on_after_a_failed_completion_and_gives_the_reason() {
+    let cluster = Cluster::start(1).await;
+    let queue = Queue::<String>::new(cluster.client(), "q", TTL).with_max_attempts(1);
+    for name in ["error", "panic", "ignore"] {
+        queue.push(&name.into()).await.unwrap();
+    }
+    let workers = queue.work(1, async |job| {
+        let completed = job.complete(async |_| {
+            assert!(job.value() != "panic", "a bad body");
+            Err::<(), _>(Error::Invalid("no such user".into()))
+        });
+        assert!(completed.await.is_err());
+        advance(SECOND).await;
+        if job.value() == "error" { Err("cleaned up".into()) } else { Ok(()) }
+    });
+    assert_eq!(workers.until(advance(10 * SECOND)).await, Ok(()));
+    let reasons: Vec<_> =
+        queue.failed(None, 9).await.unwrap().into_iter().filter_map(|job| job.reason).collect();
+    assert_eq!(reasons, ["cleaned up", "panic: a bad body", "not completed"]);
+    cluster.shutdown().await;
+}

@@ -40,6 +40,8 @@ pub struct Job<T> {
 struct Slot {
     /// `None` once a transaction that ends the claim has begun.
     reporter: Mutex<Option<Reporter>>,
+    /// The right of a completion that has failed. With it, the worker loop records the error of its handler.
+    returned: Mutex<Option<Reporter>>,
     /// Whether the caller has ended the claim, so that there is nothing left to lose.
     is_ended: AtomicBool,
 }
@@ -57,6 +59,17 @@ impl Slot {
     }
 }
 
+/// The right to end a claim, while a completion runs. If that fails, the right goes to the worker loop, if there is one.
+struct Completing<'a>(&'a Arc<Slot>, Option<Reporter>);
+
+impl Drop for Completing<'_> {
+    fn drop(&mut self) {
+        if Arc::strong_count(self.0) > 1 {
+            *self.0.returned.lock() = self.1.take();
+        }
+    }
+}
+
 impl<T> fmt::Debug for Job<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Job")
@@ -68,7 +81,7 @@ impl<T> fmt::Debug for Job<T> {
 
 impl<T> Job<T> {
     pub(super) fn new(value: T, claim: Claim, reporter: Reporter) -> Self {
-        let slot = Slot { reporter: Some(reporter).into(), is_ended: false.into() };
+        let slot = Slot { reporter: Some(reporter).into(), returned: None.into(), is_ended: false.into() };
         Self { value, claim, slot: slot.into(), watched_from: OnceLock::new() }
     }
 
@@ -83,6 +96,12 @@ impl<T> Job<T> {
         let _running = tasks.places.token();
         tasks.ending.cancelled().await;
         sleep(self.claim.policy.drain + NOTICE).await;
+    }
+
+    /// Takes back the right to end the claim from a completion that has failed. Returns whether there was one.
+    pub(super) fn take_back(&self) -> bool {
+        let returned = self.slot.returned.lock().take();
+        returned.map(|reporter| self.slot.reporter.lock().replace(reporter)).is_some()
     }
 
     pub(super) fn is_ended(&self) -> bool {
@@ -209,9 +228,9 @@ impl<T> Job<T> {
         E: From<Error> + Send + 'a,
         F: Future<Output = Result<R, E>> + Send + 'a,
     {
-        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &*self.slot);
+        let (claim, workers, slot) = (&self.claim, &*self.claim.workers, &self.slot);
         Box::pin(async move {
-            let reporter = slot.take(claim)?;
+            let mut completing = Completing(slot, Some(slot.take(claim)?));
             let completion = Commit::of_completion(claim);
             let keys = [workers.layout.job(&claim.from.ticket.id()), workers.layout.running(claim.lease)];
             let body = move |tx: Tx<'a>| {
@@ -224,7 +243,9 @@ impl<T> Job<T> {
             let result =
                 transact::run_with(&workers.store, body, |txn| Box::pin(completion.run(txn))).await?;
             // The job is complete, even if the claim has ended meanwhile.
-            drop(slot.report(reporter, Ending::Committed, "").await);
+            if let Some(reporter) = completing.1.take() {
+                drop(slot.report(reporter, Ending::Committed, "").await);
+            }
             Ok(result)
         })
     }

@@ -101,6 +101,8 @@ where
         result = failures::finish(failures::begin(|| handler(job))) => result,
         () = claim.drained() => return tracing::info!(job = claim.id(), "a handler is cancelled by a shutdown"),
     };
+    // A handler may ignore the error of its completion. Its job is not complete without those writes.
+    let result = if claim.take_back() { result.and(Err("not completed".into())) } else { result };
     if let Err(error) = &result {
         tracing::warn!(
             job = claim.id(),
