@@ -190,7 +190,7 @@ impl Connection {
             timeout: options.timeout,
             credentials,
             starting,
-            queues: KeyQueues::with_timeout(options.timeout),
+            queues: KeyQueues::default().with_timeout(options.timeout),
             random: options.dial.random(),
             channel: channel.clone(),
             kv: KvClient::new(channel.clone()).max_decoding_message_size(limits::CALLER_ANSWER_BYTES),
@@ -231,7 +231,7 @@ impl Connection {
     /// Returns the same connection with another timeout for each call.
     #[must_use]
     pub fn with_timeout(self, timeout: Duration) -> Self {
-        Self { timeout, ..self }
+        Self { timeout, queues: self.queues.with_timeout(timeout), ..self }
     }
 
     /// Returns the endpoint.

@@ -71,9 +71,9 @@ impl KeyQueues {
         Self { runtime, tasks, ..Self::default() }
     }
 
-    /// Returns the queues of a remote client with this timeout.
-    pub(crate) fn with_timeout(timeout: Duration) -> Self {
-        Self { timeout: Some(timeout), ..Self::default() }
+    /// Returns the same queues for a remote client with this timeout.
+    pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: Some(timeout), ..self }
     }
 
     fn queue(&self, key: &[u8]) -> Arc<Queue> {

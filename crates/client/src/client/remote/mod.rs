@@ -126,7 +126,7 @@ impl Remote {
             starting,
             clusters: Mutex::default(),
         };
-        Ok(Self(Arc::new(shared), Arc::new(KeyQueues::with_timeout(options.timeout))))
+        Ok(Self(Arc::new(shared), Arc::new(KeyQueues::default().with_timeout(options.timeout))))
     }
 
     pub(super) fn queues(&self) -> &KeyQueues {
