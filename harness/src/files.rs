@@ -32,11 +32,15 @@ pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// Returns the contents of the files below a directory, which must exist, by their relative paths.
+/// Returns the contents of the files below a directory, which must exist, by their relative paths. Skips files that
+/// are deleted meanwhile.
 pub fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     assert!(directory.is_dir(), "{} is no directory", directory.display());
-    let read = |path: PathBuf| (path.strip_prefix(directory).unwrap().to_owned(), fs::read(&path).unwrap());
-    files_below(directory).into_iter().map(read).collect()
+    let read = |path: PathBuf| match fs::read(&path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+        bytes => Some((path.strip_prefix(directory).unwrap().to_owned(), bytes.unwrap())),
+    };
+    files_below(directory).into_iter().filter_map(read).collect()
 }
 
 /// Copies a directory. Each name of a file with several names becomes a file of its own.
