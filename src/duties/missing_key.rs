@@ -107,6 +107,7 @@ impl Uploading {
 
     async fn leave_lead_to_key_holder(&self) {
         loop {
+            // Nothing announces that a key is missing, or that a peer has one.
             sleep(limits::PIECE_INTERVAL).await;
             let cannot_encrypt = self.lacks_key() || self.folder.places.key_error().is_some();
             if !(cannot_encrypt && self.consensus.is_leader()) {

@@ -55,6 +55,7 @@ impl Network for BoundPorts {
             loop {
                 match self.system.bind(at).await {
                     Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
+                        // No event announces that the port is free.
                         tokio::time::sleep(Duration::from_millis(20)).await;
                     }
                     result => return result,
