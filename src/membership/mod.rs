@@ -60,5 +60,5 @@ pub use values::facts::{Desired, Facts};
 pub use values::leading::{Change, Leading, Rules};
 pub(crate) use values::objection::{Objection, Obstacle};
 pub use values::own::Own;
+pub use values::requested_change::{ChangeRefusal, RequestedChange, Update};
 pub(crate) use values::text::name_in;
-pub use values::wish::{Update, Wish, WishRefusal};

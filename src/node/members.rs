@@ -9,7 +9,7 @@ use crate::api::{self, Api};
 use crate::client::MemberChange;
 use crate::embedded::NodeServices;
 use crate::error::Error;
-use crate::membership::{Operate, Operator, Wish, WishRefusal};
+use crate::membership::{ChangeRefusal, Operate, Operator, RequestedChange};
 
 /// The parts of a node that provide them.
 pub(super) struct Services {
@@ -31,8 +31,8 @@ impl NodeServices for Services {
                     let peer_urls = checked.map_err(|failure| Error::Invalid(failure.text.into_owned()))?;
                     self.operator.add(peer_urls, is_learner).await.map(drop)
                 }
-                MemberChange::Promote(id) => self.operator.fulfil(Wish::Promote(id)).await,
-                MemberChange::Remove(id) => self.operator.fulfil(Wish::Remove(id)).await,
+                MemberChange::Promote(id) => self.operator.fulfil(RequestedChange::Promote(id)).await,
+                MemberChange::Remove(id) => self.operator.fulfil(RequestedChange::Remove(id)).await,
                 other => return Err(Error::Invalid(format!("this member cannot make the change {other:?}"))),
             };
             changed.map_err(|refusal| refused(&refusal))
@@ -40,9 +40,11 @@ impl NodeServices for Services {
     }
 }
 
-fn refused(refusal: &WishRefusal) -> Error {
+fn refused(refusal: &ChangeRefusal) -> Error {
     match refusal {
-        WishRefusal::NotCommitted(_) | WishRefusal::Unknown(_) => Error::OutcomeUnknown(refusal.to_string()),
+        ChangeRefusal::NotCommitted(_) | ChangeRefusal::Unknown(_) => {
+            Error::OutcomeUnknown(refusal.to_string())
+        }
         _ => Error::Invalid(format!("the members stay as they are: {refusal}")),
     }
 }

@@ -9,7 +9,7 @@ use crate::api::wire::{convert, texts};
 use crate::error::Error;
 use crate::identity::Level;
 use crate::limits;
-use crate::membership::{Update, Wish, WishRefusal};
+use crate::membership::{ChangeRefusal, RequestedChange, Update};
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::{Command, Request};
 use crate::proto::client;
@@ -43,9 +43,9 @@ pub(in crate::api) async fn member_remove(
     let id = api.store.member_ids().node(request.id);
     if id == api.store.position().member {
         // A removed member gets no more entries, so it cannot wait for its own removal.
-        api.operator.fulfil(Wish::Remove(id)).await.map_err(refused)?;
+        api.operator.fulfil(RequestedChange::Remove(id)).await.map_err(refused)?;
     } else {
-        fulfil(api, Wish::Remove(id)).await?;
+        fulfil(api, RequestedChange::Remove(id)).await?;
     }
     let (header, mut members) = listed(api);
     members.retain(|member| member.id != request.id);
@@ -59,7 +59,7 @@ pub(in crate::api) async fn member_promote(
     request: pb::MemberPromoteRequest,
 ) -> Result<Bytes, Failure> {
     caller.account.note_text("member", format_args!("{:x}", request.id));
-    fulfil(api, Wish::Promote(api.store.member_ids().node(request.id))).await?;
+    fulfil(api, RequestedChange::Promote(api.store.member_ids().node(request.id))).await?;
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberPromoteResponse { header, members }))
 }
@@ -79,7 +79,7 @@ pub(in crate::api) async fn member_update(
     let member = members.iter().find(|member| member.id == request.id).ok_or(texts::MEMBER_NOT_FOUND)?;
     if member.peer_ur_ls != peer_urls {
         let update = Update { id: api.store.member_ids().node(request.id), peer_urls, published: None };
-        fulfil(api, Wish::Update(update)).await?;
+        fulfil(api, RequestedChange::Update(update)).await?;
     }
     let (header, members) = listed(api);
     Ok(grpc::encode(&pb::MemberUpdateResponse { header, members }))
@@ -142,23 +142,23 @@ fn follows_pods(what: &str) -> Failure {
     Failure::new(Code::FailedPrecondition, format!("etcdserver: the membership follows the pods: {what}"))
 }
 
-async fn fulfil(api: &Context, wish: Wish) -> Result<(), Failure> {
-    api.operator.fulfil(wish).await.map_err(refused)?;
+async fn fulfil(api: &Context, requested: RequestedChange) -> Result<(), Failure> {
+    api.operator.fulfil(requested).await.map_err(refused)?;
     // The response must show what the leader committed, also when a follower sends it.
     api.store.barrier().await.map_err(|error| texts::failure(&error))
 }
 
-fn refused(refusal: WishRefusal) -> Failure {
+fn refused(refusal: ChangeRefusal) -> Failure {
     match refusal {
-        WishRefusal::NotMember => texts::MEMBER_NOT_FOUND.into(),
-        WishRefusal::NotLearner => texts::MEMBER_NOT_LEARNER.into(),
-        WishRefusal::NotCaughtUp => texts::LEARNER_NOT_READY.into(),
-        WishRefusal::TooFew => texts::NOT_ENOUGH_STARTED.into(),
-        WishRefusal::UrlTaken => texts::PEER_URL_EXISTS.into(),
-        WishRefusal::TooManyLearners => texts::TOO_MANY_LEARNERS.into(),
-        WishRefusal::Unhealthy => texts::UNHEALTHY.into(),
-        WishRefusal::Against(what) => follows_pods(&what),
-        WishRefusal::NotCommitted(_) | WishRefusal::Unknown(_) => texts::TIMED_OUT.into(),
+        ChangeRefusal::NotMember => texts::MEMBER_NOT_FOUND.into(),
+        ChangeRefusal::NotLearner => texts::MEMBER_NOT_LEARNER.into(),
+        ChangeRefusal::NotCaughtUp => texts::LEARNER_NOT_READY.into(),
+        ChangeRefusal::TooFew => texts::NOT_ENOUGH_STARTED.into(),
+        ChangeRefusal::UrlTaken => texts::PEER_URL_EXISTS.into(),
+        ChangeRefusal::TooManyLearners => texts::TOO_MANY_LEARNERS.into(),
+        ChangeRefusal::Unhealthy => texts::UNHEALTHY.into(),
+        ChangeRefusal::Against(what) => follows_pods(&what),
+        ChangeRefusal::NotCommitted(_) | ChangeRefusal::Unknown(_) => texts::TIMED_OUT.into(),
     }
 }
 

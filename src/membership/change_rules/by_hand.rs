@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use crate::identity::{NodeId, Ordinal};
 use crate::membership::values::leading::{Change, Leading};
-use crate::membership::values::wish::WishRefusal;
+use crate::membership::values::requested_change::ChangeRefusal;
 use crate::mvcc::cluster::{Added, Adding, ByHand, Standing};
 
 /// Returns whether the leader may admit a disk of this ordinal with this peer address.
@@ -123,9 +123,9 @@ pub(in crate::membership) fn may_add(
     view: &Leading,
     peer_urls: &[String],
     learner: bool,
-) -> Result<Adding, WishRefusal> {
+) -> Result<Adding, ChangeRefusal> {
     let Some(rules) = view.rules else {
-        return Err(WishRefusal::Against(
+        return Err(ChangeRefusal::Against(
             "scale the StatefulSet or extend --peers, and the new member joins by itself".into(),
         ));
     };
@@ -133,19 +133,19 @@ pub(in crate::membership) fn may_add(
     if rules.strict {
         // Exception: a cluster of one member, whose second member is added but not started yet.
         if !learner && started <= members / 2 && !(started == 1 && members == 2) {
-            return Err(WishRefusal::TooFew);
+            return Err(ChangeRefusal::TooFew);
         }
         // The new member counts as one that does not answer.
         if members > 1 && active <= members.div_ceil(2) {
-            return Err(WishRefusal::Unhealthy);
+            return Err(ChangeRefusal::Unhealthy);
         }
     }
     if peer_urls.iter().any(|url| is_url_taken(view, url, None)) {
-        return Err(WishRefusal::UrlTaken);
+        return Err(ChangeRefusal::UrlTaken);
     }
     let learners = view.by_hand.keys().filter(|ordinal| is_held_back(view, **ordinal)).count();
     if learner && learners >= usize::try_from(rules.max_learners).unwrap_or(usize::MAX) {
-        return Err(WishRefusal::TooManyLearners);
+        return Err(ChangeRefusal::TooManyLearners);
     }
     Ok(Adding { peer_urls: peer_urls.to_vec(), learner, most_learners: rules.max_learners })
 }
@@ -167,19 +167,19 @@ pub(super) fn is_url_taken(view: &Leading, url: &str, but: Option<Ordinal>) -> b
 ///
 /// # Errors
 /// Returns the reason as etcd distinguishes it.
-pub(super) fn may_remove(view: &Leading, ordinal: Ordinal) -> Result<(), WishRefusal> {
+pub(super) fn may_remove(view: &Leading, ordinal: Ordinal) -> Result<(), ChangeRefusal> {
     if !view.rules.is_some_and(|rules| rules.strict) || is_held_back(view, ordinal) {
         return Ok(());
     }
     let left = count(view, Some(ordinal));
     if left.started <= left.members / 2 {
-        return Err(WishRefusal::TooFew);
+        return Err(ChangeRefusal::TooFew);
     }
     // A member that does not answer is not part of the current quorum.
     let answers = view.answering.iter().any(|id| id.ordinal() == ordinal);
     let all = count(view, None);
     if answers && all.active.saturating_sub(1) < 1 + (all.members - 1) / 2 {
-        return Err(WishRefusal::Unhealthy);
+        return Err(ChangeRefusal::Unhealthy);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use super::super::plan::plan;
 use super::*;
 use crate::identity::{FIRST_ADDED, Member};
 use crate::membership::values::leading::Rules;
-use crate::membership::values::wish::{Granted, Update, Wish};
+use crate::membership::values::requested_change::{Granted, RequestedChange, Update};
 use crate::mvcc::cluster::{Admission, Cluster, ClusterCommand};
 use crate::mvcc::command::Outcome;
 
@@ -121,8 +121,8 @@ impl World {
         self.note();
     }
 
-    fn add(&mut self, number: u64, learner: bool) -> Result<NodeId, WishRefusal> {
-        let view = self.view().ok_or(WishRefusal::NotCommitted("no leader".into()))?;
+    fn add(&mut self, number: u64, learner: bool) -> Result<NodeId, ChangeRefusal> {
+        let view = self.view().ok_or(ChangeRefusal::NotCommitted("no leader".into()))?;
         let adding = may_add(&view, &[url(number)], learner)?;
         match self.commit(&ClusterCommand::Add(adding)) {
             Outcome::Admitted(Some(id)) => Ok(id),
@@ -146,13 +146,15 @@ impl World {
         Some(id)
     }
 
-    fn wish(&mut self, wish: &Wish) -> Result<(), WishRefusal> {
+    fn requested(&mut self, requested: &RequestedChange) -> Result<(), ChangeRefusal> {
         for _ in 0..4 {
-            let view = self.view().ok_or(WishRefusal::NotCommitted("no leader".into()))?;
-            match grant(&view, wish) {
+            let view = self.view().ok_or(ChangeRefusal::NotCommitted("no leader".into()))?;
+            match grant(&view, requested) {
                 Ok(Granted::Next(change)) => self.change(change),
                 Ok(_) => return Ok(()),
-                Err(WishRefusal::NotMember) if matches!(wish, Wish::Remove(_)) => return Ok(()),
+                Err(ChangeRefusal::NotMember) if matches!(requested, RequestedChange::Remove(_)) => {
+                    return Ok(());
+                }
                 Err(refusal) => return Err(refusal),
             }
         }
@@ -187,7 +189,7 @@ fn one_becomes_three_and_two_by_hand() {
         assert!(world.voters.contains(&id));
     }
     assert_eq!(world.voters.len(), 3);
-    world.wish(&Wish::Remove(founder(0))).unwrap();
+    world.requested(&RequestedChange::Remove(founder(0))).unwrap();
     world.settle();
     assert_eq!((world.voters.len(), world.members.contains(&founder(0))), (2, false));
     world.answering.insert(founder(0));
@@ -198,21 +200,25 @@ fn one_becomes_three_and_two_by_hand() {
 fn a_learner_votes_only_once_it_is_promoted() {
     let mut world = World::of(3);
     let id = world.add(1, true).unwrap();
-    assert_eq!(world.add(2, true), Err(WishRefusal::TooManyLearners));
-    assert_eq!(world.wish(&Wish::Promote(id)), Err(WishRefusal::NotCaughtUp), "it has not even joined");
+    assert_eq!(world.add(2, true), Err(ChangeRefusal::TooManyLearners));
+    assert_eq!(
+        world.requested(&RequestedChange::Promote(id)),
+        Err(ChangeRefusal::NotCaughtUp),
+        "it has not even joined"
+    );
     world.join(id.ordinal(), 1, &url(1)).unwrap();
-    assert_eq!(world.wish(&Wish::Promote(id)), Err(WishRefusal::NotCaughtUp));
+    assert_eq!(world.requested(&RequestedChange::Promote(id)), Err(ChangeRefusal::NotCaughtUp));
     world.caught_up.insert(id);
     world.settle();
     assert!(!world.voters.contains(&id));
     let view = world.view().unwrap();
     assert_eq!(
-        grant(&view, &Wish::Promote(id)),
+        grant(&view, &RequestedChange::Promote(id)),
         Ok(Granted::Next(Change::Demote(&world.voters | &[id].into())))
     );
     world.change(Change::Demote(&world.voters | &[id].into()));
     let view = world.view().unwrap();
-    assert_eq!(grant(&view, &Wish::Promote(id)), Err(WishRefusal::NotLearner));
+    assert_eq!(grant(&view, &RequestedChange::Promote(id)), Err(ChangeRefusal::NotLearner));
     assert!(world.add(2, true).is_ok(), "there is no learner any more");
 }
 
@@ -220,37 +226,37 @@ fn a_learner_votes_only_once_it_is_promoted() {
 fn what_etcd_refuses_for_the_sake_of_the_quorum_is_refused_with_its_reason() {
     let mut world = World::of(3);
     world.answering.remove(&founder(2));
-    assert_eq!(world.add(1, false), Err(WishRefusal::Unhealthy), "the fourth would not answer either");
-    assert_eq!(world.wish(&Wish::Remove(founder(1))), Err(WishRefusal::Unhealthy));
+    assert_eq!(world.add(1, false), Err(ChangeRefusal::Unhealthy), "the fourth would not answer either");
+    assert_eq!(world.requested(&RequestedChange::Remove(founder(1))), Err(ChangeRefusal::Unhealthy));
     world.rules = Some(Rules { strict: false, ..RULES });
     assert_eq!(
-        world.wish(&Wish::Remove(founder(1))),
-        Err(WishRefusal::TooFew),
+        world.requested(&RequestedChange::Remove(founder(1))),
+        Err(ChangeRefusal::TooFew),
         "and never below a live majority"
     );
     assert!(world.add(1, false).is_ok());
     let mut alone = World::of(1);
-    assert_eq!(alone.wish(&Wish::Remove(founder(0))), Err(WishRefusal::TooFew));
+    assert_eq!(alone.requested(&RequestedChange::Remove(founder(0))), Err(ChangeRefusal::TooFew));
     alone.add(1, false).unwrap();
-    assert_eq!(alone.add(2, false), Err(WishRefusal::Unhealthy), "one waits already");
+    assert_eq!(alone.add(2, false), Err(ChangeRefusal::Unhealthy), "one waits already");
     let mut three = World::of(3);
     three.add(1, false).unwrap();
     three.add(2, false).unwrap();
-    assert_eq!(three.add(3, false), Err(WishRefusal::Unhealthy), "three of six would be no majority");
+    assert_eq!(three.add(3, false), Err(ChangeRefusal::Unhealthy), "three of six would be no majority");
     assert_eq!(
         three.view().map(|view| may_add(&view, &["http://founder1:1".into()], true)),
-        Some(Err(WishRefusal::Unhealthy))
+        Some(Err(ChangeRefusal::Unhealthy))
     );
     let three = World::of(3);
     let taken = three.view().map(|view| may_add(&view, &["http://founder1:1".into()], false));
-    assert_eq!(taken, Some(Err(WishRefusal::UrlTaken)));
+    assert_eq!(taken, Some(Err(ChangeRefusal::UrlTaken)));
 }
 
 #[test]
 fn in_a_stateful_set_nobody_is_added_by_hand_and_everybody_is_listed() {
     let mut world = World::of(3);
     world.rules = None;
-    assert!(matches!(world.add(1, false), Err(WishRefusal::Against(_))));
+    assert!(matches!(world.add(1, false), Err(ChangeRefusal::Against(_))));
     assert!(is_listed(&world.view().unwrap(), 9, "x:1"));
 }
 
@@ -258,12 +264,13 @@ fn in_a_stateful_set_nobody_is_added_by_hand_and_everybody_is_listed() {
 fn one_that_never_joined_can_be_moved_and_removed() {
     let mut world = World::of(1);
     let id = world.add(1, false).unwrap();
-    let update =
-        |peer_urls: &[String]| Wish::Update(Update { id, peer_urls: peer_urls.to_vec(), published: None });
-    world.wish(&update(&[url(7)])).unwrap();
-    assert_eq!(world.wish(&update(&["http://founder0:1".into()])), Err(WishRefusal::UrlTaken));
+    let update = |peer_urls: &[String]| {
+        RequestedChange::Update(Update { id, peer_urls: peer_urls.to_vec(), published: None })
+    };
+    world.requested(&update(&[url(7)])).unwrap();
+    assert_eq!(world.requested(&update(&["http://founder0:1".into()])), Err(ChangeRefusal::UrlTaken));
     assert_eq!(world.join(id.ordinal(), 1, &url(1)), None);
-    world.wish(&Wish::Remove(id)).unwrap();
+    world.requested(&RequestedChange::Remove(id)).unwrap();
     assert_eq!(world.join(id.ordinal(), 1, &url(7)), None);
     let again = world.add(7, false).unwrap();
     assert_eq!(again.ordinal(), FIRST_ADDED, "the number is free again");
@@ -330,12 +337,12 @@ impl World {
             Act::Wake(at) => self.answering.extend(self.nth(*at).filter(|id| self.members.contains(id))),
             Act::Remove(at) => {
                 if let Some(id) = self.nth(*at) {
-                    let _ = self.wish(&Wish::Remove(id));
+                    let _ = self.requested(&RequestedChange::Remove(id));
                 }
             }
             Act::Promote(at) => {
                 if let Some(id) = self.nth(*at) {
-                    let _ = self.wish(&Wish::Promote(id));
+                    let _ = self.requested(&RequestedChange::Promote(id));
                 }
             }
             Act::Plan => {

@@ -10,7 +10,7 @@ use crate::membership::ports::local::{Local, is_led};
 use crate::membership::ports::wire;
 use crate::membership::tasks::operator::Operate;
 use crate::membership::values::own::Own;
-use crate::membership::values::wish::{Update, Wish};
+use crate::membership::values::requested_change::{RequestedChange, Update};
 
 /// Task that publishes this process's name and addresses.
 pub(crate) struct Publisher {
@@ -72,7 +72,7 @@ impl Publisher {
 
     async fn request(&self, update: Update) -> Result<(), String> {
         // The limits of the wire hold for a leader too: its peers would refuse a membership that exceeds them.
-        let wish = wire::from_wish(wire::to_wish(&Wish::Update(update)))?;
-        self.operator.fulfil(wish).await.map_err(|error| error.to_string())
+        let requested = wire::from_requested(wire::to_requested(&RequestedChange::Update(update)))?;
+        self.operator.fulfil(requested).await.map_err(|error| error.to_string())
     }
 }

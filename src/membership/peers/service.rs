@@ -20,7 +20,7 @@ use crate::membership::tasks::reconcile::{Outlook, Retiring};
 use crate::membership::values::facts::Desired;
 use crate::membership::values::objection::Objection;
 use crate::membership::values::own::Own;
-use crate::membership::values::wish::{Update, Wish};
+use crate::membership::values::requested_change::{RequestedChange, Update};
 use crate::proto::peer;
 use crate::proto::peer::membership_server::{Membership, MembershipServer};
 
@@ -275,18 +275,19 @@ impl Membership for MembershipService {
     ) -> Result<Response<peer::ChangeResponse>, Status> {
         self.loaded()?;
         let speaker = Speaker::of(request.extensions());
-        let peer::ChangeRequest { asked, cluster_id, wish } = request.into_inner();
+        let peer::ChangeRequest { asked, cluster_id, requested } = request.into_inner();
         self.addressed(&asked).map_err(Status::failed_precondition)?;
         self.same_cluster(cluster_id)?;
-        let wish = wish.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
-        let wish = wire::from_wish(wish).map_err(|reason| Status::invalid_argument(reason.to_owned()))?;
-        if let Wish::Update(Update { id, published: Some(_), .. }) = &wish {
+        let requested = requested.ok_or_else(|| Status::invalid_argument("the request names no change"))?;
+        let requested =
+            wire::from_requested(requested).map_err(|reason| Status::invalid_argument(reason.to_owned()))?;
+        if let RequestedChange::Update(Update { id, published: Some(_), .. }) = &requested {
             speaks_for(&speaker, id.ordinal().into())?;
         }
         let outcome = match self.outlook.of(self.lead.as_ref()) {
-            Some(view) => {
-                wire::to_change_outcome(operator::step(self.lead.as_ref(), &self.journal, view, &wish).await)
-            }
+            Some(view) => wire::to_change_outcome(
+                operator::step(self.lead.as_ref(), &self.journal, view, &requested).await,
+            ),
             None => peer::change_response::Outcome::Again("this member does not lead".into()),
         };
         Ok(Response::new(peer::ChangeResponse { outcome: Some(outcome) }))

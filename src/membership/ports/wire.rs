@@ -12,7 +12,7 @@ use crate::limits;
 use crate::membership::change_rules::admission::Applicant;
 use crate::membership::values::answers::{ConsensusView, Described};
 use crate::membership::values::disk::{Disk, Held, LogId, Vote, What};
-use crate::membership::values::wish::{Granted, Update, Wish, WishRefusal};
+use crate::membership::values::requested_change::{ChangeRefusal, Granted, RequestedChange, Update};
 use crate::mvcc::cluster::Mark;
 use crate::proto::peer::description::Kind;
 use crate::proto::peer::{change_request, change_response};
@@ -277,19 +277,21 @@ fn bounded(what: &'static str, count: usize) -> Result<(), WireError> {
 const STEP_DONE: &str = "the first step was done";
 
 /// Encodes a client's request.
-pub(in crate::membership) fn to_wish(wish: &Wish) -> change_request::Wish {
-    use crate::proto::peer::{AddWish, Published, UpdateWish};
-    match wish {
-        Wish::Remove(id) => change_request::Wish::Remove(id.0),
-        Wish::Promote(id) => change_request::Wish::Promote(id.0),
-        Wish::Add { peer_urls, learner } => {
-            change_request::Wish::Add(AddWish { peer_urls: peer_urls.clone(), learner: *learner })
+pub(in crate::membership) fn to_requested(requested: &RequestedChange) -> change_request::Requested {
+    use crate::proto::peer::{AddMember, Published, UpdateMember};
+    match requested {
+        RequestedChange::Remove(id) => change_request::Requested::Remove(id.0),
+        RequestedChange::Promote(id) => change_request::Requested::Promote(id.0),
+        RequestedChange::Add { peer_urls, learner } => {
+            change_request::Requested::Add(AddMember { peer_urls: peer_urls.clone(), learner: *learner })
         }
-        Wish::Update(Update { id, peer_urls, published }) => change_request::Wish::Update(UpdateWish {
-            node_id: id.0,
-            peer_urls: peer_urls.clone(),
-            published: published.clone().map(|(name, client_urls)| Published { name, client_urls }),
-        }),
+        RequestedChange::Update(Update { id, peer_urls, published }) => {
+            change_request::Requested::Update(UpdateMember {
+                node_id: id.0,
+                peer_urls: peer_urls.clone(),
+                published: published.clone().map(|(name, client_urls)| Published { name, client_urls }),
+            })
+        }
     }
 }
 
@@ -297,68 +299,72 @@ pub(in crate::membership) fn to_wish(wish: &Wish) -> change_request::Wish {
 ///
 /// # Errors
 /// Returns the part that exceeds its limit.
-pub(in crate::membership) fn from_wish(wish: change_request::Wish) -> Result<Wish, &'static str> {
+pub(in crate::membership) fn from_requested(
+    requested: change_request::Requested,
+) -> Result<RequestedChange, &'static str> {
     let few = |urls: Vec<String>| {
         let fine = urls.len() <= limits::MEMBER_URLS && urls.iter().all(|url| url.len() <= limits::URL_BYTES);
         fine.then_some(urls).ok_or("too many URLs, or one that is too long")
     };
-    Ok(match wish {
-        change_request::Wish::Remove(id) => Wish::Remove(NodeId(id)),
-        change_request::Wish::Promote(id) => Wish::Promote(NodeId(id)),
-        change_request::Wish::Add(add) => Wish::Add { peer_urls: few(add.peer_urls)?, learner: add.learner },
-        change_request::Wish::Update(update) => {
+    Ok(match requested {
+        change_request::Requested::Remove(id) => RequestedChange::Remove(NodeId(id)),
+        change_request::Requested::Promote(id) => RequestedChange::Promote(NodeId(id)),
+        change_request::Requested::Add(add) => {
+            RequestedChange::Add { peer_urls: few(add.peer_urls)?, learner: add.learner }
+        }
+        change_request::Requested::Update(update) => {
             let published = match update.published {
                 Some(said) if said.name.len() > limits::URL_BYTES => return Err("the name is too long"),
                 Some(said) => Some((said.name, few(said.client_urls)?)),
                 None => None,
             };
             let (id, peer_urls) = (NodeId(update.node_id), few(update.peer_urls)?);
-            Wish::Update(Update { id, peer_urls, published })
+            RequestedChange::Update(Update { id, peer_urls, published })
         }
     })
 }
 
 /// Encodes the outcome of a request's step.
 pub(in crate::membership) fn to_change_outcome(
-    stepped: Result<Granted, WishRefusal>,
+    stepped: Result<Granted, ChangeRefusal>,
 ) -> change_response::Outcome {
     use crate::proto::peer::{Blank, Refused};
     use change_response::Outcome;
-    let refused = |code: Refused, text: &WishRefusal| {
+    let refused = |code: Refused, text: &ChangeRefusal| {
         Outcome::Refused(change_response::Refusal { code: code.into(), text: text.to_string() })
     };
     match stepped {
         Ok(Granted::Done) => Outcome::Done(Blank {}),
         Ok(Granted::Next(_)) => Outcome::Again(STEP_DONE.into()),
         Ok(Granted::Added(id)) => Outcome::Added(id.0),
-        Err(WishRefusal::NotCommitted(reason)) => Outcome::Again(reason),
-        Err(text @ WishRefusal::NotMember) => refused(Refused::NotMember, &text),
-        Err(text @ WishRefusal::NotLearner) => refused(Refused::NotLearner, &text),
-        Err(text @ WishRefusal::NotCaughtUp) => refused(Refused::NotCaughtUp, &text),
-        Err(text @ WishRefusal::TooFew) => refused(Refused::TooFew, &text),
-        Err(text @ WishRefusal::Against(_)) => refused(Refused::Against, &text),
-        Err(text @ WishRefusal::UrlTaken) => refused(Refused::UrlTaken, &text),
-        Err(text @ WishRefusal::TooManyLearners) => refused(Refused::TooManyLearners, &text),
-        Err(text @ WishRefusal::Unhealthy) => refused(Refused::Unhealthy, &text),
-        Err(WishRefusal::Unknown(reason)) => {
+        Err(ChangeRefusal::NotCommitted(reason)) => Outcome::Again(reason),
+        Err(text @ ChangeRefusal::NotMember) => refused(Refused::NotMember, &text),
+        Err(text @ ChangeRefusal::NotLearner) => refused(Refused::NotLearner, &text),
+        Err(text @ ChangeRefusal::NotCaughtUp) => refused(Refused::NotCaughtUp, &text),
+        Err(text @ ChangeRefusal::TooFew) => refused(Refused::TooFew, &text),
+        Err(text @ ChangeRefusal::Against(_)) => refused(Refused::Against, &text),
+        Err(text @ ChangeRefusal::UrlTaken) => refused(Refused::UrlTaken, &text),
+        Err(text @ ChangeRefusal::TooManyLearners) => refused(Refused::TooManyLearners, &text),
+        Err(text @ ChangeRefusal::Unhealthy) => refused(Refused::Unhealthy, &text),
+        Err(ChangeRefusal::Unknown(reason)) => {
             Outcome::Refused(change_response::Refusal { code: Refused::Unknown.into(), text: reason })
         }
     }
 }
 
-pub(in crate::membership) fn from_refusal(refused: change_response::Refusal) -> WishRefusal {
+pub(in crate::membership) fn from_refusal(refused: change_response::Refusal) -> ChangeRefusal {
     use crate::proto::peer::Refused;
     match Refused::try_from(refused.code) {
-        Ok(Refused::NotMember) => WishRefusal::NotMember,
-        Ok(Refused::NotLearner) => WishRefusal::NotLearner,
-        Ok(Refused::NotCaughtUp) => WishRefusal::NotCaughtUp,
-        Ok(Refused::TooFew) => WishRefusal::TooFew,
-        Ok(Refused::UrlTaken) => WishRefusal::UrlTaken,
-        Ok(Refused::TooManyLearners) => WishRefusal::TooManyLearners,
-        Ok(Refused::Unhealthy) => WishRefusal::Unhealthy,
-        Ok(Refused::Unknown) => WishRefusal::Unknown(refused.text),
+        Ok(Refused::NotMember) => ChangeRefusal::NotMember,
+        Ok(Refused::NotLearner) => ChangeRefusal::NotLearner,
+        Ok(Refused::NotCaughtUp) => ChangeRefusal::NotCaughtUp,
+        Ok(Refused::TooFew) => ChangeRefusal::TooFew,
+        Ok(Refused::UrlTaken) => ChangeRefusal::UrlTaken,
+        Ok(Refused::TooManyLearners) => ChangeRefusal::TooManyLearners,
+        Ok(Refused::Unhealthy) => ChangeRefusal::Unhealthy,
+        Ok(Refused::Unknown) => ChangeRefusal::Unknown(refused.text),
         // A newer leader can send a code that is unknown here. Its text still gives the reason.
-        Ok(Refused::Against | Refused::Unspecified) | Err(_) => WishRefusal::Against(refused.text),
+        Ok(Refused::Against | Refused::Unspecified) | Err(_) => ChangeRefusal::Against(refused.text),
     }
 }
 

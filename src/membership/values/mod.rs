@@ -5,7 +5,7 @@
 //! * `own`: how a pod presents itself to its peers
 //! * `action`: what a pod does at its start
 //! * `objection`: why the founders of a cluster wait
-//! * `leading`, `wish`: the leader's view and changes; the changes that clients request
+//! * `leading`, `requested_change`: the leader's view and changes; the changes that clients request
 
 pub(super) mod action;
 pub(super) mod answers;
@@ -14,5 +14,5 @@ pub(super) mod facts;
 pub(super) mod leading;
 pub(super) mod objection;
 pub(super) mod own;
+pub(super) mod requested_change;
 pub(super) mod text;
-pub(super) mod wish;

@@ -724,13 +724,13 @@ pub struct ChangeRequest {
     pub asked: ::prost::alloc::string::String,
     #[prost(fixed64, tag = "2")]
     pub cluster_id: u64,
-    #[prost(oneof = "change_request::Wish", tags = "3, 4, 10, 11")]
-    pub wish: ::core::option::Option<change_request::Wish>,
+    #[prost(oneof = "change_request::Requested", tags = "3, 4, 10, 11")]
+    pub requested: ::core::option::Option<change_request::Requested>,
 }
 /// Nested message and enum types in `ChangeRequest`.
 pub mod change_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Wish {
+    pub enum Requested {
         /// Removes this member.
         #[prost(fixed64, tag = "3")]
         Remove(u64),
@@ -739,21 +739,21 @@ pub mod change_request {
         Promote(u64),
         /// Allows a new member to join, outside a StatefulSet.
         #[prost(message, tag = "10")]
-        Add(super::AddWish),
+        Add(super::AddMember),
         /// Changes the name or the URLs of a member.
         #[prost(message, tag = "11")]
-        Update(super::UpdateWish),
+        Update(super::UpdateMember),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AddWish {
+pub struct AddMember {
     #[prost(string, repeated, tag = "1")]
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(bool, tag = "2")]
     pub learner: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct UpdateWish {
+pub struct UpdateMember {
     #[prost(fixed64, tag = "1")]
     pub node_id: u64,
     /// Empty if unchanged.

@@ -86,8 +86,8 @@ static SHAPES: &[&[Field]] = &[
     &[Field { tag: 4, holds: Holds::OneMessage, inner: 48 }, ], // setstone.peer.v1.PrepareRequest
     &[Field { tag: 5, holds: Holds::OneMessage, inner: 52 }, ], // setstone.peer.v1.AdmitRequest
     &[Field { tag: 10, holds: Holds::OneMessage, inner: 86 }, Field { tag: 11, holds: Holds::OneMessage, inner: 87 }, ], // setstone.peer.v1.ChangeRequest
-    &[Field { tag: 1, holds: Holds::Texts, inner: 0 }, ], // setstone.peer.v1.AddWish
-    &[Field { tag: 2, holds: Holds::Texts, inner: 0 }, Field { tag: 3, holds: Holds::OneMessage, inner: 88 }, ], // setstone.peer.v1.UpdateWish
+    &[Field { tag: 1, holds: Holds::Texts, inner: 0 }, ], // setstone.peer.v1.AddMember
+    &[Field { tag: 2, holds: Holds::Texts, inner: 0 }, Field { tag: 3, holds: Holds::OneMessage, inner: 88 }, ], // setstone.peer.v1.UpdateMember
     &[Field { tag: 2, holds: Holds::Texts, inner: 0 }, ], // setstone.peer.v1.Published
     &[Field { tag: 4, holds: Holds::OneMessage, inner: 48 }, ], // setstone.peer.v1.LocateResponse
     &[Field { tag: 3, holds: Holds::OneMessage, inner: 91 }, ], // setstone.peer.v1.ReachResponse

@@ -5,7 +5,7 @@ use crate::identity::NodeId;
 
 /// A membership change that a client requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Wish {
+pub enum RequestedChange {
     /// Remove this member. If its ordinal is inside the desired range, this replaces the disk: the pod joins
     /// again as a new member.
     Remove(NodeId),
@@ -22,7 +22,7 @@ pub enum Wish {
     Update(Update),
 }
 
-impl Wish {
+impl RequestedChange {
     /// Returns the member that the request is about; `None` for a new one.
     pub(in crate::membership) fn member(&self) -> Option<NodeId> {
         match self {
@@ -46,7 +46,7 @@ pub struct Update {
 
 /// Why a membership change is refused. The cases are those that etcd distinguishes.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum WishRefusal {
+pub enum ChangeRefusal {
     /// The member does not exist.
     #[error("there is no such member")]
     NotMember,
