@@ -15,12 +15,12 @@ use tokio_util::sync::CancellationToken;
 pub(crate) struct Faults {
     pub(crate) has_sick_disk: bool,
     pub(crate) is_quarantined: bool,
-    pub(crate) severance: Option<Severance>,
+    pub(crate) partition: Option<Partition>,
 }
 
 /// The state of a member that is cut off from a leader that works without it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Severance {
+pub(crate) struct Partition {
     pub(crate) link: Link,
     /// Whether it has lasted for so long that balancers avoid the member.
     pub(crate) is_settled: bool,
@@ -34,10 +34,10 @@ pub(crate) enum Link {
     /// It gets entries, but can pass on no request.
     BrokenToLeader,
     /// The link works again, and the member has not caught up yet.
-    Mended,
+    CatchingUp,
 }
 
-/// What a severance ends.
+/// What a partition ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Renewals,
@@ -47,23 +47,23 @@ pub(crate) enum Ending {
     Watches,
 }
 
-impl Severance {
-    /// A client that loses its connection or its watch before the severance has settled could return through its balancer.
+impl Partition {
+    /// A client that loses its connection or its watch before the partition has settled could return through its balancer.
     pub(crate) fn ends(self, ending: Ending) -> bool {
         match ending {
-            Ending::Renewals => self.link != Link::Mended,
-            Ending::Connections => self.link != Link::Mended && self.is_settled,
+            Ending::Renewals => self.link != Link::CatchingUp,
+            Ending::Connections => self.link != Link::CatchingUp && self.is_settled,
             Ending::Watches => self.link == Link::BrokenFromLeader && self.is_settled,
         }
     }
 }
 
-impl fmt::Display for Severance {
+impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self.link {
             Link::BrokenFromLeader => "this member does not hear the leader, which has a majority without it",
             Link::BrokenToLeader => "this member cannot reach the leader, which has a majority without it",
-            Link::Mended => "this member reaches the leader again, and has not caught up yet",
+            Link::CatchingUp => "this member reaches the leader again, and has not caught up yet",
         })
     }
 }
@@ -83,7 +83,7 @@ struct State {
 #[derive(Debug)]
 struct Tokens {
     all: CancellationToken,
-    /// Children of `all`, each for the next time that a severance ends its kind.
+    /// Children of `all`, each for the next time that a partition ends its kind.
     endings: [(Ending, CancellationToken); 3],
 }
 
@@ -116,7 +116,7 @@ impl Dismissal {
         self.0.tokens.lock().all.clone()
     }
 
-    /// The same, and also when a severance next begins to end this kind.
+    /// The same, and also when a partition next begins to end this kind.
     pub(crate) fn token_for(&self, ending: Ending) -> CancellationToken {
         let Tokens { all, endings } = &*self.0.tokens.lock();
         endings.iter().find(|(of, _)| *of == ending).map_or(all, |(_, token)| token).clone()
@@ -127,12 +127,12 @@ impl Dismissal {
         self.0.tokens.lock().all.is_cancelled() && !self.0.stopping.is_cancelled()
     }
 
-    pub(crate) fn severance(&self) -> Option<Severance> {
-        self.0.faults.borrow().severance
+    pub(crate) fn partition(&self) -> Option<Partition> {
+        self.0.faults.borrow().partition
     }
 
     pub(crate) fn is_cut_off(&self) -> bool {
-        self.severance().is_some()
+        self.partition().is_some()
     }
 
     pub(crate) fn subscribe(&self) -> watch::Receiver<Faults> {
@@ -147,7 +147,7 @@ impl Dismissal {
 
     /// Waits until the member is not cut off.
     pub(crate) async fn linked(&self) {
-        self.wait_for(|faults| faults.severance.is_none()).await;
+        self.wait_for(|faults| faults.partition.is_none()).await;
     }
 
     /// Changes the faults, and ends what the new ones end.
@@ -166,7 +166,7 @@ impl Dismissal {
             *tokens = Tokens::new(&self.0.stopping);
         }
         for (ending, token) in &mut tokens.endings {
-            let ends = |faults: Faults| faults.severance.is_some_and(|severance| severance.ends(*ending));
+            let ends = |faults: Faults| faults.partition.is_some_and(|partition| partition.ends(*ending));
             if ends(after) && !ends(before) {
                 std::mem::replace(token, tokens.all.child_token()).cancel();
             }
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_severance_ends_only_what_has_begun_before_it() {
+    fn a_partition_ends_only_what_has_begun_before_it() {
         let dismissal = Dismissal::default();
         let ended_by = |next: Faults| {
             let tokens =
@@ -204,13 +204,13 @@ mod tests {
             tokens.map(|token| token.is_cancelled())
         };
         let cut = |link, is_settled| Faults {
-            severance: Some(Severance { link, is_settled }),
+            partition: Some(Partition { link, is_settled }),
             ..Faults::default()
         };
         assert_eq!(ended_by(cut(Link::BrokenFromLeader, false)), [true, false, false]);
         assert_eq!(ended_by(cut(Link::BrokenFromLeader, true)), [false, true, true]);
         for next in
-            [cut(Link::BrokenFromLeader, true), cut(Link::BrokenToLeader, true), cut(Link::Mended, true)]
+            [cut(Link::BrokenFromLeader, true), cut(Link::BrokenToLeader, true), cut(Link::CatchingUp, true)]
         {
             assert_eq!(ended_by(next), [false; 3]);
         }

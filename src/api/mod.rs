@@ -77,7 +77,7 @@ use crate::transport::phases::Phases;
 use crate::transport::server::{Arrival, Client, Clients, Pings, serve};
 use crate::transport::tls::Acceptor;
 use crate::transport::unread::Answers;
-use crate::transport::{Afterwards, AnswerBody, Door, Inbound, Port, Refusals, RequestBody, grpc};
+use crate::transport::{Afterwards, AnswerBody, ConnectionLimit, Inbound, Port, Refusals, RequestBody, grpc};
 use crate::watch::Hub;
 
 /// The API of one member. Cheap to clone.
@@ -198,7 +198,7 @@ impl Api {
         let names_users = tls.as_ref().is_some_and(|tls| tls.names_users);
         let port = Port {
             name: "client",
-            door: Door::new(
+            connection_limit: ConnectionLimit::new(
                 limits::CLIENT_CONNECTIONS,
                 self.context.addresses.clone(),
                 metrics.refused_connections("client"),
@@ -229,7 +229,7 @@ impl Api {
         let per_address = PerAddress { connections, ..PerAddress::default() };
         let port = Port {
             name: "admin",
-            door: Door::new(
+            connection_limit: ConnectionLimit::new(
                 limits::ADMIN_CONNECTIONS,
                 Addresses::new(per_address, metrics.slowed_reads.clone()),
                 metrics.refused_connections("admin"),
@@ -328,15 +328,15 @@ impl Connection {
         if is_library && !api.store.is_caught_up() {
             api.wait_for_short_start().await;
         }
-        let severance = api.dismissal.severance();
+        let partition = api.dismissal.partition();
         // A client that has connected although balancers avoid this member may have no other.
-        let is_stranded = severance.is_some_and(|it| it.is_settled) && !self.dismissed.is_cancelled();
+        let is_stranded = partition.is_some_and(|it| it.is_settled) && !self.dismissed.is_cancelled();
         let is_repeated = is_library && !(is_stranded && cut_off::is_watch_with_leader(&request));
         // A block, because the response would enlarge the future if it outlived the last wait.
         let connection = {
             let response = methods::call(api, &self.answers, request.map(RequestBody::Wire)).await;
             let must_move =
-                cut_off::lacks_leader(&response) && (severance.is_some() || api.dismissal.is_cut_off());
+                cut_off::lacks_leader(&response) && (partition.is_some() || api.dismissal.is_cut_off());
             let Some(visitor) = self.answers.visitor().filter(|_| must_move) else { return Ok(response) };
             if !is_repeated {
                 cut_off::end_connection(api, &visitor.reconnection);

@@ -188,17 +188,18 @@ impl Tenure<'_> {
             backlog.look(state, Instant::now(), member.now());
             backlog.batch()
         });
-        let sight = first.ok_or(Error::Stopped)?.sight;
-        let mut tip = Tip::first(member.consensus.mine().cluster, &sight, ended.map(|tip| tip.chain), term);
-        tip.mark = self.blocking(move |machine| mark_at(machine, sight.revision)).await?;
+        let observed = first.ok_or(Error::Stopped)?.observed;
+        let mut tip =
+            Tip::first(member.consensus.mine().cluster, &observed, ended.map(|tip| tip.chain), term);
+        tip.mark = self.blocking(move |machine| mark_at(machine, observed.revision)).await?;
         member.progress.unbased.set(tip.chain, since);
         {
             let mut standing = self.standing.lock();
             (standing.uploaded, standing.expected, standing.must_mend) =
                 (Some(tip.revision), Expected::default(), false);
         }
-        if let Some(ended) = ended.filter(|ended| ended.content == sight.content) {
-            let (last, from, revision) = (time(ended.millis), ended.revision, sight.revision);
+        if let Some(ended) = ended.filter(|ended| ended.content == observed.content) {
+            let (last, from, revision) = (time(ended.millis), ended.revision, observed.revision);
             member.consensus.metrics().changes.gaps.inc();
             member.warn(&format!(
                 "the uploaded changes have a gap after {last}, revision {from}; a new chain begins at revision {revision}"
@@ -218,8 +219,8 @@ impl Tenure<'_> {
                 progress.looked.notified().await;
                 continue;
             };
-            let is_uploaded = batch.sight.revision < tip.revision;
-            if batch.sight.content != tip.content
+            let is_uploaded = batch.observed.revision < tip.revision;
+            if batch.observed.content != tip.content
                 || !is_uploaded && !self.upload_batch(&mut tip, batch.clone()).await
             {
                 break;
@@ -233,11 +234,11 @@ impl Tenure<'_> {
     async fn upload_batch(&self, tip: &mut Tip, mut batch: Batch) -> bool {
         let mut opening = tip.open(&batch);
         loop {
-            let (from, to, compresses) = (*tip, batch.sight.revision, self.member.consensus.compresses());
+            let (from, to, compresses) = (*tip, batch.observed.revision, self.member.consensus.compresses());
             // Before the empty piece goes up, so that compaction does not overtake the changes meanwhile.
             let read = self.retry(|| self.blocking(move |machine| read(machine, from, to, compresses))).await;
             if let Some(read) = &read {
-                self.hold(read.to, batch.sight.at).await;
+                self.hold(read.to, batch.observed.at).await;
             }
             if let Some((name, fields)) = opening.take() {
                 self.put(name, piece::Encoder::new(), &fields).await;

@@ -38,7 +38,7 @@ use crate::proto::peer::reports_server::ReportsServer;
 use crate::raft::boots::Boots;
 use crate::raft::{Consensus, Dial, Gate, Parts, Service};
 use crate::supervisor::{Supervisor, Task};
-use crate::transport::Door;
+use crate::transport::ConnectionLimit;
 use crate::transport::addresses::Addresses;
 use crate::watch::Hub;
 
@@ -323,16 +323,16 @@ impl tokio::io::AsyncWrite for PeerStream {
 }
 
 /// Returns the connection limits of the peer ports.
-pub(super) fn peer_door(metrics: &Metrics) -> Door {
+pub(super) fn peer_connection_limit(metrics: &Metrics) -> ConnectionLimit {
     let each = PerAddress { connections: limits::PEER_CONNECTIONS_PER_ADDRESS, ..PerAddress::default() };
     let addresses = Addresses::new(each, metrics.slowed_reads.clone());
-    Door::new(limits::PEER_CONNECTIONS, addresses, metrics.refused_connections("peer"))
+    ConnectionLimit::new(limits::PEER_CONNECTIONS, addresses, metrics.refused_connections("peer"))
 }
 
 /// Returns the accepted connections, each with the members for which the peer may send messages.
 fn admitted(
     listener: Box<dyn Listener>,
-    door: Door,
+    connection_limit: ConnectionLimit,
     tls: Option<(Peers, Arc<AddressBook>)>,
 ) -> BoxStream<'static, (Box<dyn Stream>, Speaker)> {
     let accepted = futures::stream::unfold(listener, |listener| async move {
@@ -345,9 +345,9 @@ fn admitted(
     });
     // A connection that breaks while it is accepted must not end the port.
     let accepted = accepted.filter_map(move |connection| {
-        let admitted = connection
-            .ok()
-            .and_then(|(stream, from)| door.admit_http2(stream, from.ip()).map(|stream| (stream, from)));
+        let admitted = connection.ok().and_then(|(stream, from)| {
+            connection_limit.admit_http2(stream, from.ip()).map(|stream| (stream, from))
+        });
         std::future::ready(admitted)
     });
     let Some((peers, book)) = tls else {
@@ -371,14 +371,14 @@ pub(super) struct PeerServices {
 /// Serves the peer port until `cancel`, with TLS if it is configured.
 pub(super) async fn serve_peers(
     listener: Box<dyn Listener>,
-    door: Door,
+    connection_limit: ConnectionLimit,
     tls: Option<(Peers, Arc<AddressBook>)>,
     services: PeerServices,
     tasks: TaskTracker,
     cancel: CancellationToken,
 ) {
     let closed = cancel.clone();
-    let admitted = admitted(listener, door, tls);
+    let admitted = admitted(listener, connection_limit, tls);
     let streams = admitted.map(move |(stream, speaker)| {
         let closed = Box::pin(closed.clone().cancelled_owned());
         let hung_up = speaker.hung_up();

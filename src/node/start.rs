@@ -393,7 +393,7 @@ impl Instance {
         let api = Api::new(parts, &self.config);
         self.api.get_or_init(|| api.clone());
         let (tasks, closing) = (&self.tasks, &self.closing);
-        let (door, health) = (run::peer_door(&self.metrics), self.health.clone());
+        let (connection_limit, health) = (run::peer_connection_limit(&self.metrics), self.health.clone());
         let services = run::PeerServices {
             raft: service.clone(),
             membership: membership.clone(),
@@ -402,9 +402,12 @@ impl Instance {
         for listener in ports.peer {
             let peers =
                 secure.peer.clone().zip(self.channels.as_ref().map(|channels| channels.book().clone()));
-            let (door, services) = (door.clone(), services.clone());
+            let (connection_limit, services) = (connection_limit.clone(), services.clone());
             let (tasks, closing) = (tasks.clone(), closing.clone());
-            self.spawn(Task::PeerPort, run::serve_peers(listener, door, peers, services, tasks, closing));
+            self.spawn(
+                Task::PeerPort,
+                run::serve_peers(listener, connection_limit, peers, services, tasks, closing),
+            );
         }
         for (listener, has_tls) in ports.admin.into_iter().zip(ports.admin_has_tls) {
             let (api, closing, tls) =

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::peers::majority::is_majority;
-use crate::dismissal::{Faults, Severance};
+use crate::dismissal::{Faults, Partition};
 use crate::identity::NodeId;
 use crate::limits;
 
@@ -18,9 +18,9 @@ pub(crate) struct Observed {
     pub(crate) serves_when_slow: bool,
     pub(crate) waits_for_space: bool,
     pub(crate) quarantine: Option<String>,
-    pub(crate) severance: Option<Severance>,
+    pub(crate) partition: Option<Partition>,
     /// `Some` if this member leads.
-    pub(crate) leadership: Option<Leadership>,
+    pub(crate) leadership: Option<LeaderState>,
 }
 
 /// The leader that a member hears, or is.
@@ -42,7 +42,7 @@ pub(crate) struct SickDisk {
 
 /// What only a leader observes.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Leadership {
+pub(crate) struct LeaderState {
     /// The voters: one set, or two during a joint change.
     pub(crate) voters: Vec<BTreeSet<NodeId>>,
     /// The other voters that are not in quarantine.
@@ -163,7 +163,7 @@ pub(crate) fn judge(observed: &Observed) -> Verdict {
         ("disk_sound", sick_disk.map(|disk| disk.text.clone())),
         ("volume_has_room", observed.waits_for_space.then(|| FULL_VOLUME.into())),
         ("store_agrees", observed.quarantine.clone()),
-        ("leader_linked", observed.severance.map(|severance| severance.to_string())),
+        ("leader_linked", observed.partition.map(|partition| partition.to_string())),
     ];
     let unready: Vec<_> =
         faults.into_iter().filter_map(|(clause, detail)| Some(Reason { clause, detail: detail? })).collect();
@@ -179,15 +179,15 @@ pub(crate) fn judge(observed: &Observed) -> Verdict {
         dismisses: Faults {
             has_sick_disk: sick_disk.is_some(),
             is_quarantined: observed.quarantine.is_some(),
-            severance: observed.severance,
+            partition: observed.partition,
         },
         hands_over: observed.leadership.as_ref().and_then(|leadership| hand_over(observed, leadership)),
     }
 }
 
 /// Returns the first hand-over that has a successor, and whose pause is over. A request comes first, because its caller waits.
-fn hand_over(observed: &Observed, leadership: &Leadership) -> Option<HandOver> {
-    let Leadership { voters, complaining, request, attempts, .. } = leadership;
+fn hand_over(observed: &Observed, leadership: &LeaderState) -> Option<HandOver> {
+    let LeaderState { voters, complaining, request, attempts, .. } = leadership;
     let is_unreachable = !complaining.is_empty() && is_majority(voters, |id| complaining.contains(&id));
     let causes = [
         request.as_ref().map(|request| (request.cause, request.to.as_ref())),
@@ -208,7 +208,7 @@ fn hand_over(observed: &Observed, leadership: &Leadership) -> Option<HandOver> {
 /// Returns the voters that may take over. One that is short of space would hand over again, so it is the last resort of a
 /// leader that must go.
 pub(crate) fn successors(
-    leadership: &Leadership,
+    leadership: &LeaderState,
     cause: Cause,
     wanted: Option<&BTreeSet<NodeId>>,
 ) -> BTreeSet<NodeId> {

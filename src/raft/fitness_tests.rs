@@ -10,11 +10,11 @@ fn ids(ordinals: &[u16]) -> BTreeSet<NodeId> {
 /// Returns the observations of a sound leader, changed by each of the `words`. Digits after a colon name members.
 fn observed(words: &str) -> Observed {
     let mut member = Observed { leader: KnownLeader::WithQuorum, ..Observed::default() };
-    let mut lead = Leadership {
+    let mut lead = LeaderState {
         voters: vec![ids(&[0, 1, 2])],
         eligible: ids(&[1, 2]),
         caught_up: ids(&[1, 2]),
-        ..Leadership::default()
+        ..LeaderState::default()
     };
     for word in words.split_whitespace() {
         let (word, digits) = word.split_once(':').unwrap_or((word, ""));
@@ -29,7 +29,7 @@ fn observed(words: &str) -> Observed {
             "tolerant" => member.serves_when_slow = true,
             "full" => member.waits_for_space = true,
             "differs" => member.quarantine = Some(word.into()),
-            "cut-off" => member.severance = Some(Severance { link: Link::BrokenToLeader, is_settled: false }),
+            "cut-off" => member.partition = Some(Partition { link: Link::BrokenToLeader, is_settled: false }),
             "joint" => lead.voters.push(named),
             "eligible" => lead.eligible = named,
             "caught-up" => lead.caught_up = named,

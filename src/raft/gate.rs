@@ -100,7 +100,7 @@ impl Gate {
         tokio::select! {
             biased;
             result = read => result,
-            () = self.caller().dismissed(|faults| faults.has_sick_disk || faults.severance.is_some()) => {
+            () = self.caller().dismissed(|faults| faults.has_sick_disk || faults.partition.is_some()) => {
                 self.linked(consensus)?;
                 Err(Error::NotServing(format!("the disk of {} is sick; use another member", consensus.id())))
             }

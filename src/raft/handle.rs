@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 
 use super::adapters::stop_switch::StopSwitch;
 use super::fitness::{KnownLeader, StepDown};
-use super::lease_timers::lease_book::{LeaseBook, Tenure};
+use super::lease_timers::lease_book::{LeaseBook, LeaseEpoch};
 use super::lease_timers::lease_queue::CheckpointRequest;
 use super::lease_timers::lease_queue::PendingQuestion;
 use super::machine::Machine;
@@ -36,7 +36,7 @@ use super::space::room::Room;
 use super::types::{self, Raft};
 use crate::audit::Audit;
 use crate::config::Tuning;
-use crate::dismissal::{Dismissal, Severance};
+use crate::dismissal::{Dismissal, Partition};
 use crate::env::{Clock, Random};
 use crate::error::Error;
 use crate::identity::{Level, Membership, NodeId, Ordinal};
@@ -94,7 +94,7 @@ pub(crate) struct Clients {
 /// What the probes of the link and of the commits have found.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Findings {
-    pub(super) severance: Option<Severance>,
+    pub(super) partition: Option<Partition>,
     pub(super) is_stalled: bool,
 }
 
@@ -145,8 +145,8 @@ pub(super) struct Inner {
     pub(super) step_downs: mpsc::Sender<StepDownCall>,
     /// Index of the last entry whose write was answered before this member applied it, because of a dismissal.
     pub(super) answered_early: AtomicU64,
-    /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
-    pub(super) lease_book: Arc<parking_lot::Mutex<Option<(Tenure, LeaseBook)>>>,
+    /// Timers while this member leads, and the epoch of the leases. This lock is taken before that of the state.
+    pub(super) lease_book: Arc<parking_lot::Mutex<Option<(LeaseEpoch, LeaseBook)>>>,
     /// The way to the keeper of the leases, if it writes checkpoints.
     pub(super) lease_checkpoints: std::sync::OnceLock<mpsc::Sender<CheckpointRequest>>,
     pub(super) followers: Followers,

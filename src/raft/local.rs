@@ -77,7 +77,7 @@ impl Consensus {
         self.inner.machine.with_state(|state| {
             let book = book
                 .as_ref()
-                .filter(|(tenure, _)| *tenure == lease_book::Tenure::of(state))
+                .filter(|(epoch, _)| *epoch == lease_book::LeaseEpoch::of(state))
                 .map(|(_, book)| book);
             lease_book::by_expiry(book, state.leases(), now)
         })

@@ -18,7 +18,7 @@
 //! | | `adapters` | log and state as openraft requires them |
 //! | | `migrations` | a log from below the floor: the entry that raises it, and the writes that no member may apply again |
 //! | core | `peers` | connections and messages to peers |
-//! | | `sickness`, `severance` | whether a member's disk is sick; whether it is cut off from the leader |
+//! | | `sickness`, `partition` | whether a member's disk is sick; whether it is cut off from the leader |
 //! | | `fitness` | the judge: whether a member is ready, serves, dismisses its clients, or hands over |
 //! | | `compaction_pace` | when compaction pauses for writes |
 //! | | `callers` | which callers wait for a sick disk or a broken link |
@@ -67,11 +67,11 @@ mod member;
 mod membership;
 pub(crate) mod messages;
 mod migrations;
+mod partition;
 mod peers;
 mod proposals;
 mod reclaiming;
 pub mod service;
-mod severance;
 mod sickness;
 pub mod snapshot;
 mod space;

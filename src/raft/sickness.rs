@@ -53,14 +53,14 @@ pub(in crate::raft) fn reported_delay(times: &DiskTimes) -> Option<Duration> {
 
 /// The other members, as far as they answer.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Peers {
+pub(in crate::raft) struct PeerDisks {
     /// The voters: one set, or two during a joint change.
     pub(in crate::raft) voters: Vec<BTreeSet<NodeId>>,
     /// The delay of each member that is able to serve.
     pub(in crate::raft) delays: BTreeMap<NodeId, Duration>,
 }
 
-impl Peers {
+impl PeerDisks {
     /// Whether the members whose disks take at most `delay` are a majority.
     fn have_majority_within(&self, delay: Duration) -> bool {
         let is_sound = |id| self.delays.get(&id).is_some_and(|theirs| *theirs <= delay);
@@ -88,18 +88,18 @@ impl Sickness {
 
 /// The verdict on a disk, and what the next one needs of the past.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Judge {
+pub(in crate::raft) struct DiskMonitor {
     verdict: Option<Sickness>,
     /// When the last sickness ended.
     returned: Option<Instant>,
 }
 
-impl Judge {
+impl DiskMonitor {
     /// Returns the next verdict.
     pub(in crate::raft) fn next(
         &mut self,
         symptom: Option<Symptom>,
-        peers: &Peers,
+        peers: &PeerDisks,
         now: Instant,
     ) -> Option<Sickness> {
         let before = self.verdict;
@@ -151,10 +151,10 @@ mod tests {
     }
 
     /// Returns the peers of member 0 among three voters, with these delays.
-    fn peers(delays: &[u64]) -> Peers {
+    fn peers(delays: &[u64]) -> PeerDisks {
         let id = |ordinal| NodeId::new(ordinal, 1);
         let delays = (1..).zip(delays).map(|(ordinal, delay)| (id(ordinal), ms(*delay))).collect();
-        Peers { voters: vec![(0..3).map(id).collect()], delays }
+        PeerDisks { voters: vec![(0..3).map(id).collect()], delays }
     }
 
     #[test]
@@ -188,14 +188,15 @@ mod tests {
 
     #[test]
     fn a_disk_is_sick_only_beside_a_sound_majority() {
-        let is_sick =
-            |symptom, peers: &Peers| Judge::default().next(Some(symptom), peers, Instant::now()).is_some();
+        let is_sick = |symptom, peers: &PeerDisks| {
+            DiskMonitor::default().next(Some(symptom), peers, Instant::now()).is_some()
+        };
         let (slow, hangs) = (Symptom::Slow(ms(300)), Symptom::Hangs(ms(5_000)));
         assert!(is_sick(slow, &peers(&[2, 30])) && is_sick(hangs, &peers(&[2, 500])));
         assert!(!is_sick(slow, &peers(&[200, 200])), "all are slow");
         assert!(!is_sick(hangs, &peers(&[2, 4_900])), "two hang");
         assert!(!is_sick(hangs, &peers(&[2])), "one does not answer");
-        assert!(!is_sick(hangs, &Peers::default()), "the voters are not known");
+        assert!(!is_sick(hangs, &PeerDisks::default()), "the voters are not known");
         let mut joint = peers(&[2, 2]);
         joint.voters.push([0, 1].map(|ordinal| NodeId::new(ordinal, 1)).into());
         assert!(!is_sick(hangs, &joint));
@@ -203,8 +204,8 @@ mod tests {
 
     #[test]
     fn a_member_returns_at_once_after_a_first_hang_and_later_after_the_next() {
-        let (mut judge, sound, start) = (Judge::default(), peers(&[2, 2]), Instant::now());
-        let mut is_out = |symptom, after| judge.next(symptom, &sound, start + after).is_some();
+        let (mut monitor, sound, start) = (DiskMonitor::default(), peers(&[2, 2]), Instant::now());
+        let mut is_out = |symptom, after| monitor.next(symptom, &sound, start + after).is_some();
         let (hangs, well) = (Some(Symptom::Hangs(ms(900))), limits::WELL_DISK_TIME);
         assert!(is_out(hangs, ms(0)) && is_out(hangs, ms(200)) && !is_out(None, ms(400)));
         assert!(
@@ -218,9 +219,9 @@ mod tests {
     fn a_slow_member_stays_out_until_it_was_well_for_a_while_or_is_needed() {
         let (slow, start) = (Some(Symptom::Slow(ms(150))), Instant::now());
         let stays_out = |symptom, delays: &[u64], after| {
-            let mut judge = Judge::default();
-            assert!(judge.next(slow, &peers(&[2, 2]), start).is_some());
-            judge.next(symptom, &peers(delays), start + after).is_some()
+            let mut monitor = DiskMonitor::default();
+            assert!(monitor.next(slow, &peers(&[2, 2]), start).is_some());
+            monitor.next(symptom, &peers(delays), start + after).is_some()
         };
         assert!(stays_out(slow, &[2, 30], ms(200)), "one write of a peer was a little late");
         assert!(!stays_out(slow, &[2, 140], ms(200)), "a peer is as slow");
@@ -230,8 +231,8 @@ mod tests {
 
     #[test]
     fn only_a_hang_that_outlasts_a_call_fails_it() {
-        let (mut judge, sound, now) = (Judge::default(), peers(&[2, 2]), Instant::now());
-        let mut fails = |symptom| judge.next(symptom, &sound, now).unwrap().fails_calls();
+        let (mut monitor, sound, now) = (DiskMonitor::default(), peers(&[2, 2]), Instant::now());
+        let mut fails = |symptom| monitor.next(symptom, &sound, now).unwrap().fails_calls();
         assert!(!fails(Some(Symptom::Slow(ms(300)))) && !fails(Some(Symptom::Hangs(ms(1_500)))));
         assert!(fails(Some(Symptom::Hangs(limits::REQUEST_TIMEOUT))));
         assert!(!fails(None), "the hang has ended");

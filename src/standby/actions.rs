@@ -11,8 +11,8 @@ use super::etcd::mover::Mover;
 use super::feed::delivery;
 use super::feed::switchover::Switchover;
 use super::sides::errors::{Failure, Interrupt, PAUSE, may_be_lost};
-use super::sides::old::{Kind, Old};
 use super::sides::progress::Progress;
+use super::sides::source_cluster::{Kind, SourceCluster};
 use super::sides::target::Target;
 use super::sides::{load, roles, verdict};
 use super::{copier, forced};
@@ -80,7 +80,7 @@ pub struct Actions {
 
 impl Actions {
     /// Returns what follows an etcd; `None` for a Setstone source, which has a feed.
-    async fn mover(&mut self, old: &Old) -> Result<Option<Mover>, Error> {
+    async fn mover(&mut self, old: &SourceCluster) -> Result<Option<Mover>, Error> {
         match copier::agree(old, &mut self.to).await? {
             Kind::Setstone => Ok(None),
             Kind::Etcd => Mover::new(old.clone(), self.to.clone(), &self.progress).await.map(Some),
@@ -88,7 +88,7 @@ impl Actions {
     }
 
     /// Follows until another process opens the cluster. There is nothing to put in order, so a signal ends the process.
-    pub(super) async fn follow(&mut self, old: &Old) -> Result<Done, Error> {
+    pub(super) async fn follow(&mut self, old: &SourceCluster) -> Result<Done, Error> {
         let mover = self.mover(old).await?;
         self.to.check_takes_a_snapshot().await?;
         // A standby stays one, even if this command stands in for its copier.
@@ -104,7 +104,7 @@ impl Actions {
     }
 
     /// Tries what a promotion needs, or with `is_cut_over` what `--cut-over` does.
-    pub(super) async fn check(&mut self, old: &Old, is_cut_over: bool) -> Result<Done, Error> {
+    pub(super) async fn check(&mut self, old: &SourceCluster, is_cut_over: bool) -> Result<Done, Error> {
         let mover = if is_cut_over && self.is_copy(old).await? {
             Some(Mover::new(old.clone(), self.to.clone(), &self.progress).await?)
         } else {
@@ -113,7 +113,12 @@ impl Actions {
         self.check_with(old, mover, "cut-over").await
     }
 
-    async fn check_with(&mut self, old: &Old, mover: Option<Mover>, what: &str) -> Result<Done, Error> {
+    async fn check_with(
+        &mut self,
+        old: &SourceCluster,
+        mover: Option<Mover>,
+        what: &str,
+    ) -> Result<Done, Error> {
         let found = match mover {
             Some(mut mover) => self.cut_over.check(&mut mover).await?,
             None => Switchover::new(old, self.to.clone(), &self.progress).check().await?,
@@ -123,14 +128,14 @@ impl Actions {
     }
 
     /// Tries what a clean promotion needs.
-    pub(super) async fn check_promotion(&mut self, old: Option<&Old>) -> Result<Done, Error> {
+    pub(super) async fn check_promotion(&mut self, old: Option<&SourceCluster>) -> Result<Done, Error> {
         verdict::check_promoted(&self.to.call(roles::read).await?)?;
         let old = self.to.state().await?.value.source.and(old).ok_or_else(follows_none)?;
         let mover = self.mover(old).await?;
         self.check_with(old, mover, "promotion").await
     }
 
-    pub(super) async fn overwrite(&mut self, old: &Old) -> Result<Done, Error> {
+    pub(super) async fn overwrite(&mut self, old: &SourceCluster) -> Result<Done, Error> {
         match self.mover(old).await? {
             Some(mover) => load::overwrite(old, &mut self.to, mover.source, &self.progress).await?,
             None => self.load_again(old).await?,
@@ -143,7 +148,7 @@ impl Actions {
     }
 
     /// Gives up the data of the cluster, and follows until it has caught up.
-    async fn load_again(&mut self, old: &Old) -> Result<(), Error> {
+    async fn load_again(&mut self, old: &SourceCluster) -> Result<(), Error> {
         load::enlist(&mut self.to, &self.progress).await?;
         let (ours, theirs) = (self.to.role().await?, old.role().await?);
         verdict::check_source(&RoleState { follows: NO_SOURCE, ..ours.clone() }, &theirs)?;
@@ -168,7 +173,7 @@ impl Actions {
 
     /// Returns whether `--cut-over` only copies a Setstone cluster. Refuses it where it does not say what becomes of the
     /// source.
-    async fn is_copy(&mut self, old: &Old) -> Result<bool, Error> {
+    async fn is_copy(&mut self, old: &SourceCluster) -> Result<bool, Error> {
         let (kind, theirs) = old.probe().await?;
         verdict::check_no_drill(&theirs)?;
         if kind == Kind::Etcd && !self.cut_over.stops_writes && !self.cut_over.leaves_open {
@@ -197,7 +202,7 @@ impl Actions {
     }
 
     /// Runs `--cut-over`.
-    pub(super) async fn copy_or_cut_over(&mut self, old: &Old) -> Result<Done, Failure> {
+    pub(super) async fn copy_or_cut_over(&mut self, old: &SourceCluster) -> Result<Done, Failure> {
         if !self.is_copy(old).await? {
             // An operator who moves an etcd has declared it the original, so a wrong copy of it is replaced.
             return Box::pin(self.cut_over(old, true)).await;
@@ -218,7 +223,7 @@ impl Actions {
     }
 
     /// Opens the cluster without a loss. With `mends`, a wrong copy of an etcd is replaced.
-    async fn cut_over(&mut self, old: &Old, mends: bool) -> Result<Done, Failure> {
+    async fn cut_over(&mut self, old: &SourceCluster, mends: bool) -> Result<Done, Failure> {
         let Some(mut mover) = self.mover(old).await? else {
             let (theirs, ours) = (old.role().await?, self.to.role().await?);
             verdict::check_promoted(&ours)?;
@@ -245,7 +250,11 @@ impl Actions {
     }
 
     /// Cuts over if the source is sound. Otherwise opens the cluster if `is_forced`.
-    pub(super) async fn promote(&mut self, old: Option<&Old>, is_forced: bool) -> Result<Done, Failure> {
+    pub(super) async fn promote(
+        &mut self,
+        old: Option<&SourceCluster>,
+        is_forced: bool,
+    ) -> Result<Done, Failure> {
         let ours = self.to.call(roles::read).await?;
         if is_forced && ours.has_drill_data() {
             forced::check_source_is_gone(&ours, old).await?;
@@ -360,7 +369,7 @@ impl Actions {
     }
 
     /// Closes a primary in favour of another one. It keeps its data.
-    pub(super) async fn demote(&mut self, old: &Old) -> Result<Done, Error> {
+    pub(super) async fn demote(&mut self, old: &SourceCluster) -> Result<Done, Error> {
         let refuse = |why: &str| Err(Error::Invalid(format!("{why}; nothing was changed")));
         let mut ours = self.to.call(roles::read).await?;
         let ((_, theirs), address) = (old.probe().await?, roles::address(old.remote()));
@@ -411,7 +420,7 @@ impl Actions {
 }
 
 /// Refuses to report the promotion of an open cluster unless its source is known to be closed.
-async fn check_closed(old: &Old, progress: &Progress, cluster: u64) -> Result<(), Failure> {
+async fn check_closed(old: &SourceCluster, progress: &Progress, cluster: u64) -> Result<(), Failure> {
     let (_, theirs) = old.probe().await.map_err(|error| {
         let why = Failure::from(error).text(progress);
         let text = format!(

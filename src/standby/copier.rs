@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::etcd::mover::Mover;
 use super::feed::delivery;
 use super::sides::errors::{Failure, PAUSE, may_pass};
-use super::sides::old::{Kind, Old};
 use super::sides::progress::Progress;
+use super::sides::source_cluster::{Kind, SourceCluster};
 use super::sides::target::Target;
 use super::sides::{load, roles, verdict};
 use crate::error::Error;
@@ -20,7 +20,7 @@ use crate::mvcc::role::{NO_SOURCE, Obstacle, RoleChange, describe};
 use crate::proto::standby::RoleState;
 
 /// Returns what kind of source `old` is. Refuses one that the cluster cannot follow.
-pub(super) async fn agree(old: &Old, to: &mut Target) -> Result<Kind, Error> {
+pub(super) async fn agree(old: &SourceCluster, to: &mut Target) -> Result<Kind, Error> {
     let (kind, theirs) = old.probe().await?;
     verdict::check_distinct(to.call(roles::read).await?.cluster, theirs.cluster)?;
     verdict::check_no_drill(&theirs)?;
@@ -61,7 +61,7 @@ impl Seen {
 }
 
 /// Follows, and starts again after every error. It also outlives a promotion, and follows again after a demotion.
-pub(super) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infallible {
+pub(super) async fn run(old: &SourceCluster, to: &mut Target, progress: &Progress) -> Infallible {
     let (mut said, mut pause, mut seen, mut has_reported) = (String::new(), PAUSE, Seen::default(), false);
     let mut unconfirmed_since = None;
     loop {
@@ -101,7 +101,7 @@ pub(super) async fn run(old: &Old, to: &mut Target, progress: &Progress) -> Infa
 }
 
 /// Waits for a reason to look again. An old primary loses every write that it accepts during a pause.
-async fn next_change(old: &Old, to: &mut Target, known: Result<RoleState, Error>) {
+async fn next_change(old: &SourceCluster, to: &mut Target, known: Result<RoleState, Error>) {
     match known {
         Ok(known) => tokio::select! {
             () = next_turn(to, &known) => {}
@@ -125,7 +125,7 @@ async fn next_turn(to: &mut Target, known: &RoleState) {
 }
 
 /// Waits until a failover of the other cluster has replaced the primary `ours`.
-async fn failover(old: &Old, ours: &RoleState) {
+async fn failover(old: &SourceCluster, ours: &RoleState) {
     loop {
         sleep(limits::STANDBY_LOOK).await;
         match old.role().await {
@@ -138,7 +138,12 @@ async fn failover(old: &Old, ours: &RoleState) {
 }
 
 /// Closes the primary `ours`, which a failover of `theirs` has replaced.
-async fn close(old: &Old, to: &mut Target, ours: &RoleState, theirs: &RoleState) -> Result<Rest, Error> {
+async fn close(
+    old: &SourceCluster,
+    to: &mut Target,
+    ours: &RoleState,
+    theirs: &RoleState,
+) -> Result<Rest, Error> {
     let address = roles::address(old.remote());
     let primary = describe(theirs.cluster, &address);
     let now = to.yield_to(ours, theirs, address).await?;
@@ -153,7 +158,7 @@ async fn close(old: &Old, to: &mut Target, ours: &RoleState, theirs: &RoleState)
 
 /// Follows, or looks at the source of a primary. `ours` is the role of the cluster, if it is known.
 async fn follow(
-    old: &Old,
+    old: &SourceCluster,
     to: &mut Target,
     ours: Option<&RoleState>,
     seen: &mut Seen,
@@ -200,7 +205,7 @@ async fn follow(
 /// Judges the answer, if there is one, of the source of a cluster that accepts writes. Returns `None` if the cluster is
 /// meant to become its standby.
 fn of_primary(
-    old: &Old,
+    old: &SourceCluster,
     (cluster, revision): (u64, i64),
     answer: Option<Result<RoleState, Error>>,
     was_promoted: bool,

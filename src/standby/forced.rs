@@ -1,8 +1,8 @@
 //! Opens a cluster without closing its source: for a drill, or as a failover.
 
 use super::sides::errors::may_be_lost;
-use super::sides::old::Old;
 use super::sides::progress::Progress;
+use super::sides::source_cluster::SourceCluster;
 use super::sides::target::Target;
 use super::sides::{roles, verdict};
 use crate::error::Error;
@@ -58,7 +58,10 @@ fn opened_by_another(revision: i64) -> Error {
 
 /// Refuses to make test data the primary's, unless the source is lost or closed. Its copier would close it.
 /// Returns why the source counts as gone.
-pub(super) async fn check_source_is_gone(ours: &RoleState, old: Option<&Old>) -> Result<String, Error> {
+pub(super) async fn check_source_is_gone(
+    ours: &RoleState,
+    old: Option<&SourceCluster>,
+) -> Result<String, Error> {
     let why = match old {
         None => "only --from can show that its source is lost".into(),
         Some(old) => match old.probe().await {

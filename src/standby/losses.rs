@@ -5,7 +5,7 @@ use tokio::time::timeout;
 
 use super::actions::{Done, Last};
 use super::forced;
-use super::sides::old::{Kind, Old};
+use super::sides::source_cluster::{Kind, SourceCluster};
 use super::sides::target::Target;
 use super::sides::{descent, roles, verdict};
 use crate::client::{Client as _, Consistency, Range, Remote};
@@ -15,7 +15,7 @@ use crate::mvcc::role::{NO_SOURCE, describe};
 use crate::proto::standby::{Promotion, RoleState};
 
 /// Describes the loss by a forced promotion; `None` if the cluster is a primary already.
-pub(super) async fn of_force(old: Option<&Old>, to: &mut Target) -> Result<Option<Done>, Error> {
+pub(super) async fn of_force(old: Option<&SourceCluster>, to: &mut Target) -> Result<Option<Done>, Error> {
     let ours = to.call(roles::read).await?;
     if ours.has_drill_data() {
         let why = forced::check_source_is_gone(&ours, old).await?;
@@ -75,7 +75,7 @@ pub(super) async fn of_drill(to: &mut Target) -> Result<Done, Error> {
 }
 
 /// Returns the revision of the source, and what a person must know of it. A wrong password must not look like a lost region.
-async fn glance(old: &Old) -> Result<(Option<i64>, String), Error> {
+async fn glance(old: &SourceCluster) -> Result<(Option<i64>, String), Error> {
     // The probe repeats its call until the timeout, and so hides the reason.
     let (probed, tls_error) =
         futures::join!(timeout(limits::STANDBY_GLANCE, old.probe()), old.tls_error(limits::STANDBY_GLANCE));
@@ -96,7 +96,7 @@ async fn glance(old: &Old) -> Result<(Option<i64>, String), Error> {
 }
 
 /// Describes the loss by a reload.
-pub(super) async fn of_reload(old: &Old, to: &mut Target) -> Result<Done, Error> {
+pub(super) async fn of_reload(old: &SourceCluster, to: &mut Target) -> Result<Done, Error> {
     let (state, (kind, theirs)) = (to.state().await?, old.probe().await?);
     let (cluster, revision) = (state.header.cluster.0, state.header.revision);
     verdict::check_distinct(cluster, theirs.cluster)?;

@@ -2,7 +2,7 @@
 
 use super::actions::{Actions, Done};
 use super::sides::errors::Failure;
-use super::sides::old::Old;
+use super::sides::source_cluster::SourceCluster;
 use super::{copier, losses};
 
 /// A command of `setstone migrate` or `setstone standby`.
@@ -36,7 +36,11 @@ pub enum Request {
 
 impl Request {
     /// Describes the data that the request would give up, if it may. Changes nothing.
-    pub async fn loss(self, old: Option<&Old>, actions: &mut Actions) -> Result<Option<Done>, Failure> {
+    pub async fn loss(
+        self,
+        old: Option<&SourceCluster>,
+        actions: &mut Actions,
+    ) -> Result<Option<Done>, Failure> {
         let to = &mut actions.to;
         Ok(match self {
             Self::Drill => Some(losses::of_drill(to).await?),
@@ -55,7 +59,7 @@ impl Request {
     }
 
     /// Executes the request, without a question.
-    pub async fn run(self, old: Option<&Old>, actions: &mut Actions) -> Result<Done, Failure> {
+    pub async fn run(self, old: Option<&SourceCluster>, actions: &mut Actions) -> Result<Done, Failure> {
         Ok(match self {
             Self::Move => Box::pin(actions.follow(named(old)?)).await?,
             Self::Check | Self::CheckCutOver => {
@@ -79,6 +83,6 @@ impl Request {
     }
 }
 
-fn named(old: Option<&Old>) -> Result<&Old, Failure> {
+fn named(old: Option<&SourceCluster>) -> Result<&SourceCluster, Failure> {
     old.ok_or_else(|| Failure::Failed("name the source with --from".into()))
 }

@@ -309,7 +309,7 @@ async fn two_of_five_members_stay_out_of_the_rotation_while_they_are_cut_off() {
 
 #[apply(story!)]
 #[ignore = "slow"]
-async fn a_connection_that_waits_while_the_severance_settles_does_not_stay() {
+async fn a_connection_that_waits_while_the_partition_settles_does_not_stay() {
     let (cluster, members) = start(3).await;
     let member = members[2];
     drop_links(&cluster, &members, BOTH_WAYS);
@@ -526,7 +526,7 @@ async fn a_slow_link_a_hung_disk_and_elections_cut_nobody_off() {
 
 #[apply(story!)]
 #[ignore = "slow"]
-async fn a_start_behind_a_broken_link_is_no_severance() {
+async fn a_start_behind_a_broken_link_is_no_partition() {
     let (mut cluster, members) = start(3).await;
     cluster.stop(members[2]).await;
     cluster.launch(members[2]).await;

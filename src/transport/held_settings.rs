@@ -40,7 +40,7 @@ pub(super) async fn while_cut_off(
     dismissal: &Dismissal,
     dependents: &Dependents,
 ) -> Option<()> {
-    let Some(severance) = dismissal.severance() else { return Some(()) };
+    let Some(partition) = dismissal.partition() else { return Some(()) };
     let since_read = dependents.last_read.lock().map_or(Duration::MAX, |at| at.elapsed());
     let released = async {
         tokio::select! {
@@ -49,8 +49,8 @@ pub(super) async fn while_cut_off(
             request = stream.wait_for_request() => request.ok(),
         }
     };
-    // Until the severance has settled, a balancer may have chosen this member for the client's only connection.
-    if since_read < limits::READER_MEMORY || dependents.are_usual || !severance.is_settled {
+    // Until the partition has settled, a balancer may have chosen this member for the client's only connection.
+    if since_read < limits::READER_MEMORY || dependents.are_usual || !partition.is_settled {
         let is_short = since_read < SHORT_WAIT_AFTER_READ;
         let wait = if is_short { limits::READER_SETTINGS_WAIT } else { limits::CUT_OFF_SETTINGS_WAIT };
         timeout(wait, released).await.unwrap_or(Some(()))

@@ -19,7 +19,7 @@
 //! | `gathered`, `calls` | what a connection writes, in fewer writes; its calls, and when it runs |
 //! | `encoded` | an encoded message, in pieces if it is long |
 //! | `authority`, `gzip`, `inbound` | requests with any `:authority`; compressed messages; limits for messages |
-//! | `body`, `door`, `tls` | the body of an answer; admission of connections; certificates and handshakes |
+//! | `body`, `connection_limit`, `tls` | the body of an answer; admission of connections; certificates and handshakes |
 //! | `descriptors` | the share of each port in the file descriptors |
 //! | `grpc` | one unary call: the message in, the message or the failure out |
 //! | `messages`, `server` | the messages of a streaming call; a port with its connections and their tasks |
@@ -30,8 +30,8 @@ mod afterwards;
 mod authority;
 pub mod body;
 mod calls;
+pub mod connection_limit;
 pub(crate) mod descriptors;
-pub mod door;
 pub mod encoded;
 mod first_bytes;
 mod gathered;
@@ -55,7 +55,7 @@ mod wrong_protocol;
 
 pub use afterwards::Afterwards;
 pub use body::AnswerBody;
-pub use door::Door;
+pub use connection_limit::ConnectionLimit;
 pub use inbound::Inbound;
 pub use refusals::{Refusal, Refusals};
 pub use request::RequestBody;

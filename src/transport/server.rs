@@ -3,7 +3,7 @@
 //! Invariants:
 //!
 //! * No task outlives `serve`.
-//! * No more connections are open than [`Port::door`] admits.
+//! * No more connections are open than [`Port::connection_limit`] admits.
 //! * A connection that sends nothing, or stops in the middle of a request, is closed within a deadline.
 //! * A connection that is idle between requests stays open, except over HTTP/1 on the admin port.
 //! * Until the member has started, an HTTP/2 connection gets no settings before its first request. While the
@@ -33,7 +33,7 @@ use tokio_util::task::TaskTracker;
 use super::addresses::Visit;
 use super::authority::Tolerant;
 use super::calls::{Calls, ConnectionTurn};
-use super::door::Door;
+use super::connection_limit::ConnectionLimit;
 use super::first_bytes::{Protocol, Rewound, protocol_of};
 use super::gathered::Gathered;
 use super::header_timeout::HeaderTimer;
@@ -60,7 +60,7 @@ pub struct Port {
     /// Name in logs.
     pub name: &'static str,
     /// Limits on connections. Others are closed at once.
-    pub door: Door,
+    pub connection_limit: ConnectionLimit,
     /// Maximum number of open requests on one HTTP/2 connection. HTTP/2 refuses more.
     pub streams: u32,
     /// TLS, which every connection must use; `None` for a port without TLS.
@@ -142,7 +142,7 @@ struct Shared {
     tasks: TaskTracker,
     /// Maximum number of open requests on one HTTP/2 connection.
     streams: u32,
-    door: Door,
+    connection_limit: ConnectionLimit,
     tls: Option<Acceptor>,
     refusals: Refusals,
     clients: Clients,
@@ -174,7 +174,7 @@ pub(crate) async fn serve<O, S>(
         keeps_idle: port.name != ADMIN,
         tasks: tasks.clone(),
         streams: port.streams,
-        door: port.door.clone(),
+        connection_limit: port.connection_limit.clone(),
         tls: port.tls.clone(),
         refusals: port.refusals.clone(),
         clients,
@@ -185,7 +185,7 @@ pub(crate) async fn serve<O, S>(
     let _end = (shared.stopping.clone().drop_guard(), shared.abort.clone().drop_guard());
     let open = Arc::new(open);
     let take = |stream: Box<dyn Stream>, from: SocketAddr| {
-        let Some((slot, visit)) = port.door.admit(from.ip()) else { return };
+        let Some((slot, visit)) = port.connection_limit.admit(from.ip()) else { return };
         port.accepted.inc();
         let open_now = OpenConnection::new(&port.open, slot);
         let stream = visit.metered(stream);
@@ -299,7 +299,7 @@ async fn connection<S>(
     let Clients { budget, dismissal, dependents, phases, .. } = &shared.clients;
     let admitted = async {
         let (protocol, mut stream, certificate) = shared.identify(stream, from).await?;
-        // Taken before the wait, so that the connection ends if the severance settles meanwhile.
+        // Taken before the wait, so that the connection ends if the partition settles meanwhile.
         let dismissed = dismissal.token_for(Ending::Connections);
         if protocol == Protocol::Http2 {
             Box::pin(held_settings::while_cut_off(&mut stream, dismissal, dependents)).await?;
@@ -364,7 +364,7 @@ impl Shared {
         };
         let first = tokio::time::timeout(limits::CONNECTION_HEADER_TIMEOUT, protocol_of(stream)).await;
         let Ok(first) = first else {
-            self.door.was_silent();
+            self.connection_limit.was_silent();
             return None;
         };
         let (protocol, mut stream) = first.ok()?;

@@ -28,7 +28,7 @@ fn port() -> Port {
         (Metrics::default(), Addresses::new(PerAddress::default(), Counter::default()));
     Port {
         name: "test",
-        door: Door::new(10, addresses, metrics.refused_connections("test")),
+        connection_limit: ConnectionLimit::new(10, addresses, metrics.refused_connections("test")),
         streams: 10,
         tls: None,
         refusals: Refusals::new("test", &metrics),
@@ -76,7 +76,11 @@ async fn connections_are_bounded_and_a_closed_one_makes_room() {
     let address = listener.local_address().unwrap();
     let refused = Metrics::default().refused_connections("test");
     let addresses = Addresses::new(PerAddress::default(), Counter::default());
-    let port = Port { door: Door::new(2, addresses, refused.clone()), drain: Duration::ZERO, ..port() };
+    let port = Port {
+        connection_limit: ConnectionLimit::new(2, addresses, refused.clone()),
+        drain: Duration::ZERO,
+        ..port()
+    };
     let (open, stopping) = (port.open.clone(), CancellationToken::new());
     let service =
         |_, _| service_fn(|_| async { Ok::<_, Infallible>(Response::new(Full::<Bytes>::default())) });

@@ -48,9 +48,9 @@ pub(in crate::api) async fn refuse_stream(connection: &Reconnection) -> h2::Erro
 
 /// Makes a client reconnect after an error. One that returns although balancers avoid the member does so at a limited rate.
 pub(in crate::api) fn end_connection(api: &Context, connection: &Reconnection) {
-    match api.dismissal.severance() {
+    match api.dismissal.partition() {
         None => {}
-        Some(severance) if severance.is_settled => connection.request(),
+        Some(partition) if partition.is_settled => connection.request(),
         Some(_) => connection.demand(),
     }
 }

@@ -141,7 +141,7 @@ pub(in crate::api) async fn keep_alive(
 ) -> http::Response<AnswerBody> {
     // Taken first, so that the stream also ends if the member is cut off right after the check.
     let dismissed = api.dismissal.token_for(Ending::Renewals).cancelled_owned();
-    if api.dismissal.severance().is_some_and(|severance| severance.ends(Ending::Renewals)) {
+    if api.dismissal.partition().is_some_and(|partition| partition.ends(Ending::Renewals)) {
         return grpc::failure(&texts::NO_LEADER.into());
     }
     let requires_leader = leader::is_required(request.headers());

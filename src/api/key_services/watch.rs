@@ -45,7 +45,7 @@ pub(in crate::api) fn watch(
 ) -> Response<AnswerBody> {
     // Taken first, so that the stream also ends if the member is cut off right after the check.
     let dismissed = api.dismissal.token_for(Ending::Watches);
-    if api.dismissal.severance().is_some_and(|severance| severance.link == Link::BrokenFromLeader) {
+    if api.dismissal.partition().is_some_and(|partition| partition.link == Link::BrokenFromLeader) {
         // The watch would be silent.
         return grpc::failure(&texts::NO_LEADER.into());
     }

@@ -15,7 +15,7 @@ use crate::proto::disks::disks_client::DisksClient;
 use crate::proto::disks::{ConditionRequest, ConditionResponse};
 use crate::raft::handle::Consensus;
 use crate::raft::peers::connections::{Lane, with_deadline};
-use crate::raft::sickness::{self, Judge, Peers, Sickness, Symptom};
+use crate::raft::sickness::{self, DiskMonitor, PeerDisks, Sickness, Symptom};
 use crate::storage::log::DiskTimes;
 
 /// Number of checks of the disk in an election time-out.
@@ -31,7 +31,7 @@ pub(in crate::raft) async fn run(consensus: Consensus) {
     let mut ticks = tokio::time::interval(election_max / CHECKS);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut answers: BTreeMap<NodeId, (Instant, ConditionResponse)> = BTreeMap::new();
-    let mut judge = Judge::default();
+    let mut monitor = DiskMonitor::default();
     loop {
         ticks.tick().await;
         let symptom = || Symptom::of(&consensus.disk_times(), election_max);
@@ -52,7 +52,7 @@ pub(in crate::raft) async fn run(consensus: Consensus) {
         let delay = |of: &ConditionResponse| before.and(of.lasting_delay_micros).unwrap_or(of.delay_micros);
         let delays = able.map(|(id, (_, answer))| (*id, Duration::from_micros(delay(answer)))).collect();
         // The symptom is taken after the answers: a process that was paused finds its write done by now.
-        let verdict = judge.next(symptom(), &Peers { voters, delays }, Instant::now());
+        let verdict = monitor.next(symptom(), &PeerDisks { voters, delays }, Instant::now());
         consensus.note_verdict(before, verdict);
         if verdict.is_some() {
             consensus.probe_idle_disk();

@@ -16,7 +16,7 @@ use crate::dismissal::Dismissal;
 use crate::identity::NodeId;
 use crate::limits;
 use crate::raft::fitness::{
-    Cause, HandOver, Leadership, Observed, Shortage, SickDisk, StepDown, judge, successors,
+    Cause, HandOver, LeaderState, Observed, Shortage, SickDisk, StepDown, judge, successors,
 };
 use crate::raft::handle::{Clients, Consensus, StepDownCall};
 use crate::raft::membership::change::caught_up;
@@ -127,20 +127,20 @@ impl Consensus {
     /// Returns what the probes observe, apart from what only a hand-over depends on.
     pub(crate) fn observe(&self) -> Observed {
         let fails_calls = self.inner.sickness.borrow().is_some_and(|sickness| sickness.fails_calls());
-        let severance = self.inner.findings.borrow().severance;
+        let partition = self.inner.findings.borrow().partition;
         Observed {
             leader: self.known_leader(),
             sick_disk: self.sick_disk().map(|text| SickDisk { text, fails_calls }),
             serves_when_slow: self.inner.serves_when_slow,
             waits_for_space: self.reserve().waited().is_some(),
             quarantine: self.check_quarantine().err().map(|error| error.to_string()),
-            severance,
+            partition,
             leadership: None,
         }
     }
 
     /// `began` has the time at which the last attempt for each cause began.
-    fn observe_leadership(&self, request: Option<StepDown>, began: &BTreeMap<Cause, Instant>) -> Leadership {
+    fn observe_leadership(&self, request: Option<StepDown>, began: &BTreeMap<Cause, Instant>) -> LeaderState {
         let space = self.free_space();
         let shortage = Shortage { is_short: space.is_short(), voters: space.short_members() };
         let is_stalled = self.inner.findings.borrow().is_stalled;
@@ -149,7 +149,7 @@ impl Consensus {
         let answering: BTreeSet<_> = self.answering(&metrics).filter(|id| *id != self.id()).collect();
         let is_eligible = |id: &NodeId| *id != self.id() && !self.machine().quarantines(*id);
         let complains = |id: &NodeId| self.inner.peer_state.complaints.has(*id);
-        Leadership {
+        LeaderState {
             voters: metrics.membership_config.get_joint_config().clone(),
             eligible: metrics.membership_config.voter_ids().filter(is_eligible).collect(),
             caught_up: caught_up(&metrics).map(|(id, _)| id).filter(|id| answering.contains(id)).collect(),

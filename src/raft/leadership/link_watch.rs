@@ -1,4 +1,4 @@
-//! The probe that notices that this member is cut off from its leader. `severance` decides.
+//! The probe that notices that this member is cut off from its leader. `partition` decides.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use futures::stream::FuturesUnordered;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use crate::dismissal::{Link, Severance};
+use crate::dismissal::{Link, Partition};
 use crate::identity::NodeId;
 use crate::limits;
 use crate::raft::handle::Consensus;
-use crate::raft::severance::{Check, Judge};
+use crate::raft::partition::{Check, LinkMonitor};
 
 /// Judges this member's link to and from the leader, again and again.
 pub(super) async fn run(consensus: &Consensus) {
     let mut ticks = tokio::time::interval(limits::LINK_CHECK_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let (mut asked, mut answers) = (BTreeSet::new(), FuturesUnordered::new());
-    let (mut judge, mut passed_on) = (Judge::default(), None);
+    let (mut monitor, mut passed_on) = (LinkMonitor::default(), None);
     let mut catching_up = None;
     loop {
         tokio::select! {
@@ -29,7 +29,7 @@ pub(super) async fn run(consensus: &Consensus) {
             Some(barrier) = OptionFuture::from(catching_up.as_mut()) => {
                 catching_up = None;
                 if Result::is_ok(&barrier) {
-                    judge = Judge::default();
+                    monitor = LinkMonitor::default();
                     // An answer that has waited for the link would delay the verdict on the next fault.
                     consensus.inner.liveness.delays.clear();
                     publish(consensus, None);
@@ -48,10 +48,10 @@ pub(super) async fn run(consensus: &Consensus) {
             let voters = consensus.other_voters().into_iter().filter(|voter| asked.insert(*voter));
             answers.extend(voters.map(|voter| async move { (voter, consensus.spared_at(voter).await) }));
         }
-        let verdict = judge.next(check);
+        let verdict = monitor.next(check);
         publish(consensus, verdict);
         catching_up = verdict
-            .is_some_and(|severance| severance.link == Link::Mended)
+            .is_some_and(|partition| partition.link == Link::CatchingUp)
             .then(|| catching_up.take().unwrap_or_else(|| Box::pin(consensus.barrier())));
     }
 }
@@ -88,15 +88,15 @@ impl Consensus {
     }
 }
 
-fn publish(consensus: &Consensus, verdict: Option<Severance>) {
+fn publish(consensus: &Consensus, verdict: Option<Partition>) {
     let mut before = None;
     consensus.inner.findings.send_if_modified(|found| {
-        before = std::mem::replace(&mut found.severance, verdict);
+        before = std::mem::replace(&mut found.partition, verdict);
         before != verdict
     });
     match (before, verdict) {
-        (None, Some(severance)) => tracing::warn!(
-            "{severance}; it sends its clients to the other members. Check the network between the peer ports"
+        (None, Some(partition)) => tracing::warn!(
+            "{partition}; it sends its clients to the other members. Check the network between the peer ports"
         ),
         (Some(_), None) => tracing::info!("this member accepts all calls again"),
         _ => {}

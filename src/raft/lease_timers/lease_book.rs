@@ -28,7 +28,7 @@ const SWEEP_TIMERS: usize = 1_024;
 
 /// Who decides about which leases. When that changes, all leases have their full time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) struct Tenure {
+pub(in crate::raft) struct LeaseEpoch {
     /// Area of the leases. A restore replaces them.
     area: Area,
     /// Whether another store decides about them.
@@ -37,7 +37,7 @@ pub(in crate::raft) struct Tenure {
     turn: u64,
 }
 
-impl Tenure {
+impl LeaseEpoch {
     pub(in crate::raft) fn of(state: &State) -> Self {
         Self { area: state.area(), follows: state.following().is_some(), turn: state.turn() }
     }

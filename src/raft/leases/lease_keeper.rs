@@ -26,7 +26,7 @@ use crate::limits;
 use crate::mvcc::command::{Lifetime, Refusal};
 use crate::mvcc::lease::{Granted, LeaseCommand, Leases};
 use crate::raft::handle::Consensus;
-use crate::raft::lease_timers::lease_book::{Answer, LeaseBook, Tenure};
+use crate::raft::lease_timers::lease_book::{Answer, LeaseBook, LeaseEpoch};
 use crate::raft::lease_timers::lease_queue::{CheckpointRequest, Lead, PendingQuestion};
 use crate::raft::store::LeaseQuestion;
 use crate::supervisor::Task;
@@ -73,8 +73,8 @@ fn warns_of(leases: usize, since: Option<Duration>) -> bool {
 #[derive(Clone)]
 struct Keeper {
     consensus: Consensus,
-    /// Timers while this member leads, and the tenure of the leases. This lock is taken before that of the state.
-    book: Arc<Mutex<Option<(Tenure, LeaseBook)>>>,
+    /// Timers while this member leads, and the epoch of the leases. This lock is taken before that of the state.
+    book: Arc<Mutex<Option<(LeaseEpoch, LeaseBook)>>>,
     checkpoint: Option<Duration>,
 }
 
@@ -90,10 +90,10 @@ impl Keeper {
     /// if this member does not lead in `term`.
     fn with<T>(&self, term: u64, look: impl FnOnce(&mut LeaseBook, &Leases, Instant) -> T) -> Option<T> {
         let mut book = workers::lock(&self.book);
-        let (tenure, book) = book.as_mut().filter(|(_, book)| book.term() == term)?;
+        let (epoch, book) = book.as_mut().filter(|(_, book)| book.term() == term)?;
         Some(self.consensus.machine().with_state(|state| {
-            if *tenure != Tenure::of(state) {
-                *tenure = Tenure::of(state);
+            if *epoch != LeaseEpoch::of(state) {
+                *epoch = LeaseEpoch::of(state);
                 *book = LeaseBook::begin(term, state.leases(), Instant::now());
             }
             let now = book.clock(Instant::now());
@@ -132,8 +132,9 @@ impl Keeper {
         let mut book = workers::lock(&self.book);
         if book.as_ref().is_none_or(|(_, book)| book.term() < term) && self.consensus.leads(term) {
             let begin = |leases: &Leases| LeaseBook::begin(term, leases, Instant::now());
-            *book =
-                Some(self.consensus.machine().with_state(|state| (Tenure::of(state), begin(state.leases()))));
+            *book = Some(
+                self.consensus.machine().with_state(|state| (LeaseEpoch::of(state), begin(state.leases()))),
+            );
         }
     }
 

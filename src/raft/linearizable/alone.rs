@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::rule::{self, Solitude};
+use super::rule::{self, SoleVoter};
 use crate::mvcc::command::{Range, RangeResult};
 use crate::raft::handle::Consensus;
 use crate::raft::types;
@@ -21,11 +21,11 @@ impl Consensus {
 
     /// Returns whether a read of the applied state is linearizable from now on, because this member is the only voter.
     fn is_current_alone(&self) -> bool {
-        self.solitude().is_some_and(rule::is_current_alone) && self.is_at_floor()
+        self.sole_voter().is_some_and(rule::is_current_alone) && self.is_at_floor()
     }
 
     /// Returns `None` unless this member runs, leads, and is the only voter in its metrics.
-    fn solitude(&self) -> Option<Solitude> {
+    fn sole_voter(&self) -> Option<SoleVoter> {
         let metrics = self.raft().metrics();
         let is_alone = |voters: &[std::collections::BTreeSet<_>]| matches!(voters, [voters] if voters.len() == 1 && voters.contains(&self.id()));
         // A member of a larger cluster learns that here, without a lock of the log.
@@ -39,7 +39,7 @@ impl Consensus {
         if !leads || !is_alone(now.membership_config.get_joint_config()) {
             return None;
         }
-        Some(Solitude {
+        Some(SoleVoter {
             last: last.index,
             term,
             shown: now.last_log_index?,

@@ -28,7 +28,7 @@ pub(super) fn confirms(voters: &[BTreeSet<NodeId>], (leader, term): Witness, wit
 
 /// What a leader knows whose metrics show it as the only voter. Entries are named by their indexes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Solitude {
+pub(super) struct SoleVoter {
     /// The last entry in the log, read before the metrics.
     pub(super) last: u64,
     /// The term in the log.
@@ -45,7 +45,7 @@ pub(super) struct Solitude {
 }
 
 /// Returns whether the applied state has every write that any member has answered.
-pub(super) fn is_current_alone(now: Solitude) -> bool {
+pub(super) fn is_current_alone(now: SoleVoter) -> bool {
     let has_no_open_change = now.shown >= now.last && now.membership <= now.committed.index;
     let has_own_commit = own_commit(Some(now.term), Some(now.committed)).is_some();
     // A learner can answer a write before the metrics show its commit.
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn the_only_voter_needs_every_condition() {
         let committed = LogId { term: 3, index: 10 };
-        let writing = Solitude {
+        let writing = SoleVoter {
             last: 11,
             term: 3,
             shown: 11,
@@ -72,14 +72,14 @@ mod tests {
             applied: 10,
         };
         assert!(is_current_alone(writing), "a write in flight is not answered yet");
-        assert!(is_current_alone(Solitude { has_learners: true, last: 10, ..writing }));
+        assert!(is_current_alone(SoleVoter { has_learners: true, last: 10, ..writing }));
         for (stale, why) in [
-            (Solitude { shown: 10, ..writing }, "the entry may add a voter"),
-            (Solitude { membership: 11, ..writing }, "the earlier voters may have a majority"),
-            (Solitude { term: 4, ..writing }, "an earlier term may have committed more"),
-            (Solitude { applied: 9, ..writing }, "a commit is not applied"),
-            (Solitude { answered: 11, ..writing }, "a dismissed client has its answer"),
-            (Solitude { has_learners: true, ..writing }, "a learner may have answered"),
+            (SoleVoter { shown: 10, ..writing }, "the entry may add a voter"),
+            (SoleVoter { membership: 11, ..writing }, "the earlier voters may have a majority"),
+            (SoleVoter { term: 4, ..writing }, "an earlier term may have committed more"),
+            (SoleVoter { applied: 9, ..writing }, "a commit is not applied"),
+            (SoleVoter { answered: 11, ..writing }, "a dismissed client has its answer"),
+            (SoleVoter { has_learners: true, ..writing }, "a learner may have answered"),
         ] {
             assert!(!is_current_alone(stale), "{why}");
         }

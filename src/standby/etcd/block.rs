@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::error::Error;
 use crate::limits;
 use crate::standby::sides::errors::may_pass;
-use crate::standby::sides::old::Old;
+use crate::standby::sides::source_cluster::SourceCluster;
 
 /// The highest bits of every number of a cut-over. The ids of members are hashes, and have them by chance only.
 const MARK: u64 = 0x5e75_7000_0000_0000;
@@ -27,7 +27,7 @@ const LOOKS: u32 = 5;
 
 /// The alarm of one cut-over.
 pub(super) struct Block {
-    old: Old,
+    old: SourceCluster,
     id: u64,
     /// Alarms of killed cut-overs. They stay, because such a cut-over may have asked the cluster to open.
     abandoned: BTreeSet<u64>,
@@ -35,7 +35,7 @@ pub(super) struct Block {
 
 impl Block {
     /// Checks that the etcd is not corrupt, and that no other cut-over runs. Changes nothing.
-    pub(super) async fn prepare(old: &Old) -> Result<Self, Error> {
+    pub(super) async fn prepare(old: &SourceCluster) -> Result<Self, Error> {
         let abandoned = alarms(old).await?;
         let until = Instant::now() + limits::MIGRATE_PULSE_LOST;
         while !abandoned.is_empty() && Instant::now() < until {
@@ -125,7 +125,7 @@ impl Block {
 }
 
 /// Returns the alarms of cut-overs. Refuses an etcd with another alarm CORRUPT.
-async fn alarms(old: &Old) -> Result<BTreeSet<u64>, Error> {
+async fn alarms(old: &SourceCluster) -> Result<BTreeSet<u64>, Error> {
     let all = old.corrupt().await?;
     let Some(member) = all.iter().find(|id| *id & MARK_BITS != MARK) else { return Ok(all) };
     Err(Error::Invalid(format!(

@@ -3,7 +3,7 @@
 use crate::client::StoreHash;
 use crate::error::Error;
 use crate::standby::sides::errors::cannot;
-use crate::standby::sides::old::{Old, is_compacted};
+use crate::standby::sides::source_cluster::{SourceCluster, is_compacted};
 use crate::standby::sides::target::Target;
 
 /// Result of a comparison of the hashes of both stores.
@@ -18,7 +18,7 @@ pub(super) enum Hashes {
 }
 
 /// Compares the hashes of both stores at the revision of the cluster.
-pub(super) async fn compare(old: &Old, to: &Target) -> Result<Hashes, Error> {
+pub(super) async fn compare(old: &SourceCluster, to: &Target) -> Result<Hashes, Error> {
     let ours = to.hash().await.map_err(cannot("hash the cluster"))?;
     let (_, newest) = old.newest().await?;
     match hash_at(ours.hash_revision, newest, async |revision| old.hash(revision).await).await {

@@ -25,9 +25,9 @@ use crate::mvcc::role::NO_SOURCE;
 use crate::standby::sides::descent::{self, Break, judge_revisions};
 use crate::standby::sides::errors::{PAUSE, cannot, may_pass, needs_snapshot};
 use crate::standby::sides::load;
-use crate::standby::sides::old::Old;
 use crate::standby::sides::progress::Progress;
 use crate::standby::sides::samples::Samples;
+use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 
 /// Interval at which leases, users, prefix limits and the compacted revision are compared.
@@ -48,7 +48,7 @@ pub enum End {
 
 /// The two sides of a move.
 pub struct Mover {
-    pub old: Old,
+    pub old: SourceCluster,
     pub to: Target,
     pub progress: Progress,
     /// Id of the etcd's cluster.
@@ -75,7 +75,7 @@ pub struct Mover {
 impl Mover {
     /// Checks that both sides answer, and that the cluster can take the etcd. What fails here is a mistake in the
     /// arguments, and is not tried again.
-    pub async fn new(old: Old, mut to: Target, progress: &Progress) -> Result<Self, Error> {
+    pub async fn new(old: SourceCluster, mut to: Target, progress: &Progress) -> Result<Self, Error> {
         let (source, _) = old.newest().await.map_err(cannot("read from the source at --from"))?;
         to.check_takes_a_snapshot().await?;
         let (progress, obstacle, leases) = (progress.clone(), String::new(), BTreeMap::new());

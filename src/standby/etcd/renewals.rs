@@ -12,8 +12,8 @@ use tokio::time::{Instant, sleep};
 use crate::client::{Answer, LeaseLife};
 use crate::error::Error;
 use crate::limits;
-use crate::standby::sides::old::Old;
 use crate::standby::sides::progress::Progress;
+use crate::standby::sides::source_cluster::SourceCluster;
 
 /// Interval between two looks at the leases. etcd reports whole seconds.
 const LOOK: Duration = Duration::from_millis(250);
@@ -86,7 +86,7 @@ impl Suspect {
 
 /// Refuses an etcd at which clients renew leases with keys, or may hold locks. Returns the number of leases that last
 /// too long to tell.
-pub(super) async fn check(old: &Old, progress: &Progress) -> Result<usize, Error> {
+pub(super) async fn check(old: &SourceCluster, progress: &Progress) -> Result<usize, Error> {
     let lives = old.lives(old.leases().await?, true).await?;
     let suspect = |(id, life): (i64, Answer<LeaseLife>)| {
         Some((id, Suspect::new(id, &life.value, life.header.term, Instant::now())?))

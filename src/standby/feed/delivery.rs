@@ -21,15 +21,15 @@ use crate::proto::standby::RoleState;
 use crate::raft::codec;
 use crate::standby::sides::descent::{self, Break};
 use crate::standby::sides::errors::{PAUSE, cannot, may_pass, needs_snapshot};
-use crate::standby::sides::old::Old;
 use crate::standby::sides::progress::Progress;
+use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 use crate::standby::sides::{load, roles, verdict};
 
 /// Follows until the cluster is a primary, and returns its state then. Outlives errors that may pass, until they have
 /// lasted for the time `patience`.
 pub(crate) async fn run(
-    source: &Old,
+    source: &SourceCluster,
     to: Target,
     patience: Duration,
     progress: &Progress,
@@ -57,7 +57,7 @@ pub(crate) async fn run(
 }
 
 struct Delivery<'a> {
-    source: &'a Old,
+    source: &'a SourceCluster,
     to: Target,
     progress: &'a Progress,
     /// The last cursor that this process has given the cluster.

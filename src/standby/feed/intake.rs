@@ -12,9 +12,9 @@ use crate::limits;
 use crate::mvcc::conditions::{Contact, Standby};
 use crate::proto::standby::RoleState;
 use crate::standby::sides::errors::{PAUSE, cannot, may_pass, needs_snapshot};
-use crate::standby::sides::old::Old;
 use crate::standby::sides::roles::Feed;
 use crate::standby::sides::samples::Samples;
+use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::verdict;
 
 /// The looks at the source. They go by its log index, which also counts the changes that have no revision.
@@ -50,7 +50,7 @@ impl Lag {
 
 /// Runs until the feed breaks, or the cluster must not follow the source any more. `ours` is the state of the cluster.
 pub(super) async fn run(
-    source: &Old,
+    source: &SourceCluster,
     ours: &RoleState,
     mut feed: Feed,
     mut backlog: Writer,
@@ -75,7 +75,11 @@ pub(super) async fn run(
     error
 }
 
-async fn keep_looking(source: &Old, ours: &RoleState, lag: &RefCell<Lag>) -> Result<Infallible, Error> {
+async fn keep_looking(
+    source: &SourceCluster,
+    ours: &RoleState,
+    lag: &RefCell<Lag>,
+) -> Result<Infallible, Error> {
     loop {
         sleep(limits::STANDBY_LOOK).await;
         let at = source.local().now();

@@ -16,14 +16,14 @@ use crate::mvcc::role::{NO_SOURCE, RoleChange};
 use crate::proto::standby::RoleState;
 use crate::standby::sides::descent::Break;
 use crate::standby::sides::errors::{Failure, Interrupt, PAUSE, may_pass};
-use crate::standby::sides::old::Old;
 use crate::standby::sides::progress::Progress;
+use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 use crate::standby::sides::{roles, verdict};
 
 /// One run of the command.
 pub(crate) struct Switchover<'a> {
-    source: &'a Old,
+    source: &'a SourceCluster,
     to: Target,
     progress: &'a Progress,
     /// Id of the cluster and turn of the source, once the source may be demoted.
@@ -33,7 +33,7 @@ pub(crate) struct Switchover<'a> {
 }
 
 impl<'a> Switchover<'a> {
-    pub(crate) fn new(source: &'a Old, to: Target, progress: &'a Progress) -> Self {
+    pub(crate) fn new(source: &'a SourceCluster, to: Target, progress: &'a Progress) -> Self {
         Self { source, to, progress, begun: None, sealed: None }
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
-use super::old::Old;
 use super::snapshot::Snapshot;
+use super::source_cluster::SourceCluster;
 use super::target::Target;
 use crate::client::content::item::Item;
 use crate::error::Error;
@@ -104,7 +104,7 @@ pub(crate) async fn count_keys(snapshot: &Snapshot) -> Result<i64, Error> {
 
 /// Returns a snapshot of the source, if it continues the history of the cluster. With `mends`, it may also have other
 /// keys, if it is at the same revision.
-pub async fn fetch(old: &Old, to: &Target, mends: bool) -> Result<Result<Snapshot, Break>, Error> {
+pub async fn fetch(old: &SourceCluster, to: &Target, mends: bool) -> Result<Result<Snapshot, Break>, Error> {
     // The cluster is read first, because another process may advance it.
     let ours = {
         let snapshot = to.snapshot().await?;

@@ -6,8 +6,8 @@ use tokio::time::{Instant, sleep};
 
 use super::descent::{self, Break};
 use super::errors::PAUSE;
-use super::old::Old;
 use super::progress::Progress;
+use super::source_cluster::SourceCluster;
 use super::target::Target;
 use crate::backups::{self, Content};
 use crate::client::content::Head;
@@ -32,7 +32,7 @@ pub(crate) fn has_users(theirs: AuthStatus, is_enabled: bool, state: &Following)
 /// Loads a snapshot of the etcd with the cluster id `source`, unless another process does. Then this one waits for it.
 /// Refuses a snapshot that does not continue what the cluster has; `mends` is that of [`descent::fetch`].
 pub async fn load(
-    old: &Old,
+    old: &SourceCluster,
     to: &mut Target,
     source: u64,
     mends: bool,
@@ -57,7 +57,12 @@ pub async fn load(
 }
 
 /// Replaces the content of the cluster by a snapshot of the etcd, whatever either has.
-pub async fn overwrite(old: &Old, to: &mut Target, source: u64, progress: &Progress) -> Result<(), Error> {
+pub async fn overwrite(
+    old: &SourceCluster,
+    to: &mut Target,
+    source: u64,
+    progress: &Progress,
+) -> Result<(), Error> {
     let snapshot = old.snapshot().await?;
     // The cluster refuses an older snapshot of the store that it follows, but takes that of any other.
     let before = to.state().await?;

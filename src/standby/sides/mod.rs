@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `errors`, `samples` | which errors end a command; the lag. Pure |
 //! | `local`, `progress` | what the caller provides: the machine, and the display |
-//! | `old`, `target`, `roles` | the calls to the source, to the cluster, and to either if it has a role |
+//! | `source_cluster`, `target`, `roles` | the calls to the source, to the cluster, and to either if it has a role |
 //! | `snapshot`, `load` | reading a snapshot, and loading it into the cluster |
 //! | `descent` | whether a snapshot continues the history of the cluster |
 //! | `verdict` | what the roles of both permit. Pure |
@@ -13,10 +13,10 @@ pub(super) mod descent;
 pub mod errors;
 pub(super) mod load;
 pub mod local;
-pub mod old;
 pub mod progress;
 pub mod roles;
 pub(super) mod samples;
 mod snapshot;
+pub mod source_cluster;
 pub mod target;
 pub(super) mod verdict;

@@ -29,8 +29,8 @@ use crate::raft::machine::Machine;
 use crate::standby::actions::{Actions, Done};
 use crate::standby::sides::errors;
 use crate::standby::sides::local::Local;
-use crate::standby::sides::old::Old;
 use crate::standby::sides::progress::{Observer, Progress};
+use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 use crate::status::MemberStatus;
 use crate::stories::Cluster;
@@ -124,7 +124,7 @@ impl Region {
         signal: CancellationToken,
     ) -> Run {
         let Command { request, cut_over } = command;
-        let old = from.map(|from| Old::new(from.remote(), self.local()));
+        let old = from.map(|from| SourceCluster::new(from.remote(), self.local()));
         let to = Target::new(self.remote(), Vec::new(), self.local());
         let interrupt = move || {
             Ok(signal

@@ -22,7 +22,7 @@ const ENDED_BYTES: usize = 48;
 
 /// The store at one moment.
 #[derive(Clone, Copy, Debug)]
-pub struct Sight {
+pub struct Observation {
     pub at: Instant,
     pub millis: u64,
     /// Number of the restore that brought the content.
@@ -36,7 +36,7 @@ pub struct Sight {
 #[derive(Debug)]
 struct Look {
     number: u64,
-    sight: Sight,
+    observed: Observation,
     /// Time and revision of the look before, if the changes came shortly after it.
     before: Option<(u64, i64)>,
     /// The changes are no older than `waited` at `since`.
@@ -51,7 +51,7 @@ impl Look {
     }
 
     fn ends_a_pause(&self) -> bool {
-        self.before == Some((self.sight.millis, self.sight.revision))
+        self.before == Some((self.observed.millis, self.observed.revision))
     }
 }
 
@@ -59,7 +59,7 @@ impl Look {
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// The last look.
-    pub sight: Sight,
+    pub observed: Observation,
     /// A time at which the store did not have the changes yet; `None` if it is not known when they were made.
     pub since: Option<u64>,
     /// Time and revision of each look.
@@ -72,7 +72,7 @@ pub struct Batch {
 #[derive(Debug, Default)]
 pub struct Backlog {
     ledger: Ledger,
-    last: Option<Sight>,
+    last: Option<Observation>,
     /// Whether the last look has found no change.
     is_quiet: bool,
     /// Whether the clock has jumped since the last change.
@@ -91,38 +91,41 @@ impl Backlog {
             return;
         }
         let follows = state.following().map_or(0, |source| source.cluster);
-        let sight = Sight { at, millis, content: state.restored(), follows, revision: state.revision() };
-        if self.last.is_none_or(|last| last.content != sight.content) {
+        let observed =
+            Observation { at, millis, content: state.restored(), follows, revision: state.revision() };
+        if self.last.is_none_or(|last| last.content != observed.content) {
             self.ledger = Ledger::default();
         }
         let (rest, ended) = self.ledger.look(state);
-        self.add(sight, rest);
+        self.add(observed, rest);
         self.ended.extend(ended.iter().map(|lease| (lease.id, (lease.ttl, self.count))));
     }
 
-    pub(super) fn add(&mut self, sight: Sight, rest: Rest) {
-        let Some(last) = self.last.replace(sight) else { return self.push(sight, None, sight.at, rest) };
-        let passed = sight.at - last.at;
-        let has_jumped = (last.millis + passed.as_millis() as u64).abs_diff(sight.millis)
+    pub(super) fn add(&mut self, observed: Observation, rest: Rest) {
+        let Some(last) = self.last.replace(observed) else {
+            return self.push(observed, None, observed.at, rest);
+        };
+        let passed = observed.at - last.at;
+        let has_jumped = (last.millis + passed.as_millis() as u64).abs_diff(observed.millis)
             > limits::CLOCK_STEP.as_millis() as u64;
         let has_changed = (last.content, last.follows, last.revision)
-            != (sight.content, sight.follows, sight.revision)
+            != (observed.content, observed.follows, observed.revision)
             || rest != Rest::default();
-        let is_late = has_changed && (passed > limits::LOOK_LATE || last.content != sight.content);
+        let is_late = has_changed && (passed > limits::LOOK_LATE || last.content != observed.content);
         if (has_jumped || is_late) && self.is_quiet && !self.has_jumped {
             // The time up to the last look stays reachable.
-            self.push(last, Some((last.millis, last.revision)), sight.at, Rest::default());
+            self.push(last, Some((last.millis, last.revision)), observed.at, Rest::default());
         }
         (self.has_jumped, self.is_quiet) = (self.has_jumped || has_jumped, !has_changed);
         if has_changed {
             let is_timed = !(std::mem::take(&mut self.has_jumped) || is_late);
-            self.push(sight, is_timed.then_some((last.millis, last.revision)), last.at, rest);
+            self.push(observed, is_timed.then_some((last.millis, last.revision)), last.at, rest);
         }
     }
 
-    fn push(&mut self, sight: Sight, before: Option<(u64, i64)>, since: Instant, rest: Rest) {
+    fn push(&mut self, observed: Observation, before: Option<(u64, i64)>, since: Instant, rest: Rest) {
         self.count += 1;
-        let look = Look { number: self.count, sight, before, since, waited: Duration::ZERO, rest };
+        let look = Look { number: self.count, observed, before, since, waited: Duration::ZERO, rest };
         self.bytes += look.bytes();
         self.looks.push_back(look);
     }
@@ -142,7 +145,7 @@ impl Backlog {
 
     /// Forgets the looks that another member has uploaded by now.
     pub fn forget_old(&mut self, now: Instant) {
-        self.forget_while(|look| now - look.sight.at > limits::LOOKS_KEPT);
+        self.forget_while(|look| now - look.observed.at > limits::LOOKS_KEPT);
     }
 
     /// Forgets the looks of a batch that was uploaded.
@@ -159,7 +162,7 @@ impl Backlog {
     /// users, because it is not known what that piece's leader has seen.
     pub fn resume(&mut self, revision: i64, age: Duration, now: Instant) {
         let is_uploaded = |look: &&Look| {
-            look.sight.revision < revision || look.sight.revision == revision && !look.ends_a_pause()
+            look.observed.revision < revision || look.observed.revision == revision && !look.ends_a_pause()
         };
         let last = self.looks.iter().rfind(is_uploaded).map_or(0, |look| look.number);
         self.forget_while(|look| look.number <= last);
@@ -171,14 +174,14 @@ impl Backlog {
         let Some(first) = self.looks.front_mut() else { return };
         match first.before {
             Some((_, before)) if before == revision => {}
-            Some((_, before)) if before < revision => first.before = Some((first.sight.millis, revision)),
+            Some((_, before)) if before < revision => first.before = Some((first.observed.millis, revision)),
             _ => (first.before, first.waited) = (None, age.saturating_sub(now - first.since)),
         }
     }
 
     /// Returns the age of the oldest change after a revision, and whether a look has seen it come.
     pub fn age_after(&self, revision: i64, now: Instant) -> Option<(Duration, bool)> {
-        let look = self.looks.iter().find(|look| look.sight.revision > revision)?;
+        let look = self.looks.iter().find(|look| look.observed.revision > revision)?;
         Some((now - look.since + look.waited, look.before.is_some_and(|(_, before)| before <= revision)))
     }
 
@@ -197,7 +200,7 @@ impl Backlog {
         let first = self.looks.front()?;
         let since = first.before.map(|(millis, _)| millis);
         let mut batch =
-            Batch { sight: first.sight, since, moments: Vec::new(), rest: Rest::default(), number: 0 };
+            Batch { observed: first.observed, since, moments: Vec::new(), rest: Rest::default(), number: 0 };
         let (mut granted, mut ended) = (BTreeMap::new(), BTreeSet::new());
         for look in &self.looks {
             if look.number != first.number
@@ -219,10 +222,10 @@ impl Backlog {
                 granted.remove(id);
                 ended.insert(*id);
             }
-            batch.moments.push(Moment { millis: look.sight.millis, revision: look.sight.revision });
+            batch.moments.push(Moment { millis: look.observed.millis, revision: look.observed.revision });
             batch.rest.users.clone_from(&look.rest.users);
             batch.rest.limits.clone_from(&look.rest.limits);
-            (batch.sight, batch.number) = (look.sight, look.number);
+            (batch.observed, batch.number) = (look.observed, look.number);
         }
         (batch.rest.granted, batch.rest.ended) =
             (granted.into_values().collect(), ended.into_iter().collect());

@@ -3,7 +3,7 @@
 //! Every time within a part selects a state, and so does every time up to a part that continues a full one or begins
 //! with an empty piece. So changes of unknown time begin a part that does neither.
 
-use super::backlog::{Batch, Sight};
+use super::backlog::{Batch, Observation};
 use super::names::{Chain, Part, PieceName};
 use super::piece::Piece;
 use crate::identity::ClusterId;
@@ -45,8 +45,8 @@ impl Tip {
     }
 
     /// Returns the start of a chain. Its name sorts after that of `before`, also if the clock was set back.
-    pub fn first(cluster: ClusterId, sight: &Sight, before: Option<Chain>, term: u64) -> Self {
-        let Sight { millis, content, revision, .. } = *sight;
+    pub fn first(cluster: ClusterId, observed: &Observation, before: Option<Chain>, term: u64) -> Self {
+        let Observation { millis, content, revision, .. } = *observed;
         let chain =
             Chain { cluster, millis: before.map_or(0, |chain| chain.millis + 1).max(millis), revision };
         Self { chain, term, part: None, number: 0, revision, mark: None, content, millis }
@@ -54,9 +54,9 @@ impl Tip {
 
     /// Prepares for a batch. Returns the empty piece that must precede it, if there is one.
     pub fn open(&mut self, batch: &Batch) -> Option<(PieceName, Piece)> {
-        let fields = Piece { follows: batch.sight.follows, ..Piece::default() };
+        let fields = Piece { follows: batch.observed.follows, ..Piece::default() };
         match (batch.since, self.part) {
-            (Some(millis), None) if batch.sight.revision > self.revision => {
+            (Some(millis), None) if batch.observed.revision > self.revision => {
                 Some(self.name(self.next_part(), self.revision, self.mark, millis, fields))
             }
             (Some(_), _) | (None, None) => None,
@@ -71,14 +71,14 @@ impl Tip {
 
     /// Moves past the changes of a batch up to the revision `to`. Returns the name and the other fields of their piece.
     pub fn advance(&mut self, batch: &Batch, to: i64, mark: Option<u32>) -> (PieceName, Piece) {
-        let is_last = to == batch.sight.revision;
+        let is_last = to == batch.observed.revision;
         let end = batch.moments.iter().find(|moment| moment.revision >= to).filter(|_| !is_last);
-        let millis = end.map_or(batch.sight.millis, |moment| moment.millis);
+        let millis = end.map_or(batch.observed.millis, |moment| moment.millis);
         let within =
             batch.moments.iter().filter(|moment| (self.revision + 1..=to).contains(&moment.revision));
         let fields = Piece {
             moments: within.filter(|moment| moment.millis < millis).copied().collect(),
-            follows: batch.sight.follows,
+            follows: batch.observed.follows,
             // Leases and users are those of the last revision.
             rest: is_last.then(|| batch.rest.clone()),
             ..Piece::default()

@@ -13,7 +13,7 @@ pub const RECONNECT_AGE: Duration = Duration::from_secs(2);
 pub const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Time for which that link must stay overdue beside a working leader, without the slack. With the timeout before it, a
 /// session of 10 s has 3 s left to move.
-pub const SEVERANCE_TIME: Duration = Duration::from_secs(1);
+pub const PARTITION_TIME: Duration = Duration::from_secs(1);
 /// Time without evidence after which a member no longer counts as cut off. It outlasts an election.
 pub const EVIDENCE_LAPSE: Duration = Duration::from_secs(5);
 /// Time after which a member that is cut off sends its settings, if the client may have no other connection. Meanwhile, one

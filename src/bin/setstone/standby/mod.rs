@@ -15,7 +15,7 @@ use setstone::config::duration;
 use setstone::internal::standby::actions::{Actions, Done};
 use setstone::internal::standby::etcd::cut_over::CutOver;
 use setstone::internal::standby::request::Request;
-use setstone::internal::standby::sides::old::Old;
+use setstone::internal::standby::sides::source_cluster::SourceCluster;
 use setstone_base::limits;
 
 use self::session::Login;
@@ -155,7 +155,11 @@ pub(super) async fn run(
     session::finish(Box::pin(execute(command, old.as_ref(), actions)), is_copier, global, out).await
 }
 
-async fn execute(command: &Command, old: Option<&Old>, mut actions: Actions) -> Result<Done, Failure> {
+async fn execute(
+    command: &Command,
+    old: Option<&SourceCluster>,
+    mut actions: Actions,
+) -> Result<Done, Failure> {
     let (mut request, consent) = match command {
         Command::Follow(_) => (Request::Follow, Consent::default()),
         Command::Promote(it) if it.drill => (Request::Drill, it.consent),

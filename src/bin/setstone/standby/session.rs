@@ -9,8 +9,8 @@ use setstone::client::{Options, Remote};
 use setstone::internal::standby::actions::Done;
 use setstone::internal::standby::sides::errors::{self, Interrupt};
 use setstone::internal::standby::sides::local::Local;
-use setstone::internal::standby::sides::old::Old;
 use setstone::internal::standby::sides::progress::Progress;
+use setstone::internal::standby::sides::source_cluster::SourceCluster;
 use setstone::internal::standby::sides::target::Target;
 use setstone_backups::place::Spool;
 use setstone_base::env::clock::SystemClock;
@@ -58,7 +58,7 @@ pub(crate) fn sides(
     from: Option<&str>,
     login: &Login,
     global: &Global,
-) -> Result<(Option<Old>, Target), Failure> {
+) -> Result<(Option<SourceCluster>, Target), Failure> {
     let tls = TlsOptions {
         cacert: login.from_cacert.clone(),
         cert: login.from_cert.clone(),
@@ -95,7 +95,10 @@ pub(crate) fn sides(
         clock: Arc::new(SystemClock),
         random: Arc::new(SystemRandom),
     };
-    Ok((old.map(|old| Old::new(old, local.clone())), Target::new(clients.remove(0), clients, local)))
+    Ok((
+        old.map(|old| SourceCluster::new(old, local.clone())),
+        Target::new(clients.remove(0), clients, local),
+    ))
 }
 
 /// Handles the signals that end a command from now on. The future waits for one, and returns the failure that it causes.

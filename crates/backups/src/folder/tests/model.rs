@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use tokio::time::Instant;
 
-use super::super::backlog::{Backlog, Sight};
+use super::super::backlog::{Backlog, Observation};
 use super::super::choice::Choice;
 use super::super::notes::{Branch, Label, Note};
 use super::super::retention::{Retention, old_backups, old_notes, old_parts};
@@ -137,9 +137,9 @@ impl World {
         (START + self.passed).saturating_add_signed(site.ahead)
     }
 
-    fn sight(&self, site: &Site) -> Sight {
+    fn observed(&self, site: &Site) -> Observation {
         let at = self.began + Duration::from_millis(self.passed);
-        Sight { at, millis: self.clock(site), content: 0, follows: 0, revision: site.head().0 }
+        Observation { at, millis: self.clock(site), content: 0, follows: 0, revision: site.head().0 }
     }
 
     fn descends(&self, keys: Keys, from: Keys) -> bool {
@@ -170,7 +170,7 @@ impl World {
                         world.seen.insert(world.before.len(), vec![(clock, clock)]);
                         world.before.push(Some(keys));
                     }
-                    site.backlog.add(world.sight(site), Rest::default());
+                    site.backlog.add(world.observed(site), Rest::default());
                     let clock = world.clock(site);
                     world.seen.entry(site.head().1).or_default().push((clock, clock));
                     world.work(site);
@@ -194,10 +194,10 @@ impl World {
     }
 
     fn begin_chain(&mut self, site: &mut Site) {
-        let (before, sight) = (site.tip.map(|tip| tip.chain), self.sight(site));
+        let (before, observed) = (site.tip.map(|tip| tip.chain), self.observed(site));
         site.backlog.clear();
-        site.backlog.add(sight, Rest::default());
-        site.tip = Some(Tip::first(site.cluster, &sight, before, site.branch().timeline));
+        site.backlog.add(observed, Rest::default());
+        site.tip = Some(Tip::first(site.cluster, &observed, before, site.branch().timeline));
         self.upload(site);
         self.back_up(site);
     }
@@ -243,10 +243,10 @@ impl World {
         self.introduce(site);
         site.tip = last.map(|last| Tip::after(&last, &Piece::default(), id));
         if let Some(last) = last {
-            let sight = self.sight(site);
-            site.backlog.resume(last.to, Duration::ZERO, sight.at);
+            let observed = self.observed(site);
+            site.backlog.resume(last.to, Duration::ZERO, observed.at);
             site.backlog
-                .add(sight, Rest { is_whole: true, users: Some(Users::default()), ..Rest::default() });
+                .add(observed, Rest { is_whole: true, users: Some(Users::default()), ..Rest::default() });
         }
     }
 
@@ -258,9 +258,9 @@ impl World {
         }
         let mut pieces = Vec::from_iter(tip.open(&batch));
         loop {
-            let to = batch.sight.revision.min(tip.revision + self.random.random_range(1..40));
+            let to = batch.observed.revision.min(tip.revision + self.random.random_range(1..40));
             pieces.push(tip.advance(&batch, to, None));
-            if to == batch.sight.revision {
+            if to == batch.observed.revision {
                 break;
             }
         }

@@ -17,13 +17,13 @@ use crate::error::Error;
 
 /// The time for which a place is held.
 #[derive(Clone)]
-pub(crate) struct Tenure {
+pub(crate) struct HoldPeriod {
     pub(crate) lease: End,
     /// Whether the key is gone. The sender is dropped when the place is released.
     pub(crate) is_gone: watch::Receiver<bool>,
 }
 
-impl Tenure {
+impl HoldPeriod {
     pub(crate) fn is_over(&self) -> bool {
         *self.is_gone.borrow() || self.lease.has_come()
     }
@@ -42,7 +42,7 @@ impl Tenure {
 pub(crate) struct Guard {
     pub(crate) key: Bytes,
     pub(crate) token: i64,
-    pub(crate) tenure: Tenure,
+    pub(crate) period: HoldPeriod,
     /// Cancelled when the run ends.
     pub(crate) ended: CancellationToken,
     /// Writes that outlast the run. The place is given up after them.
@@ -51,7 +51,7 @@ pub(crate) struct Guard {
 
 impl Guard {
     fn is_lost(&self) -> bool {
-        self.ended.is_cancelled() || self.tenure.is_over()
+        self.ended.is_cancelled() || self.period.is_over()
     }
 
     /// Returns the condition of a write, unless the place is known to be lost. A seed can bring back the very key.
@@ -66,7 +66,7 @@ impl Guard {
         tokio::select! {
             biased;
             () = is_lost => {}
-            () = self.tenure.clone().over() => {}
+            () = self.period.clone().over() => {}
             () = self.ended.cancelled() => {}
         }
     }

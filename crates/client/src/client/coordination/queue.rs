@@ -12,7 +12,7 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-use super::guard::Tenure;
+use super::guard::HoldPeriod;
 use crate::client::keys::keyspace;
 use crate::client::remote::retry;
 use crate::client::{Client, KeptLease, Watch, Watched, Watcher};
@@ -39,7 +39,7 @@ pub(crate) struct HeldKey {
     client: Arc<dyn Client>,
     place: Place,
     created: i64,
-    tenure: Tenure,
+    period: HoldPeriod,
     /// Task that detects the loss of the key or the lease.
     monitor: AbortHandle,
     /// `None` once the place is released.
@@ -125,8 +125,8 @@ impl HeldKey {
             }
             lost_sender.send_replace(true);
         });
-        let tenure = Tenure { lease: lease.end(), is_gone };
-        Self { client, place, created, tenure, monitor: monitor.abort_handle(), lease: Some(lease) }
+        let period = HoldPeriod { lease: lease.end(), is_gone };
+        Self { client, place, created, period, monitor: monitor.abort_handle(), lease: Some(lease) }
     }
 
     pub(crate) fn key(&self) -> &Bytes {
@@ -146,16 +146,16 @@ impl HeldKey {
         queue::is_created_at(self.key(), if self.is_lost() { -1 } else { self.created })
     }
 
-    pub(crate) fn tenure(&self) -> Tenure {
-        self.tenure.clone()
+    pub(crate) fn period(&self) -> HoldPeriod {
+        self.period.clone()
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        self.tenure.is_over()
+        self.period.is_over()
     }
 
     pub(crate) async fn lost(&self) {
-        self.tenure().over().await;
+        self.period().over().await;
     }
 
     /// Replaces the value of the key, if the place is still held. Returns the revision.

@@ -248,7 +248,7 @@ async fn hold(
         Err(error) => return drop(report.send(Err(error))),
     };
     let (key, last_writes) = (held.key().clone(), TaskTracker::new());
-    let guard = Guard { key, token: held.token(), tenure: held.tenure(), ended, last_writes };
+    let guard = Guard { key, token: held.token(), period: held.period(), ended, last_writes };
     drop(report.send(Ok(guard.clone())));
     guard.ended.cancelled().await;
     let _ = tokio::time::timeout(NOTICE, stopped).await;

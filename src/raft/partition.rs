@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::dismissal::{Link, Severance};
+use crate::dismissal::{Link, Partition};
 use crate::limits;
 
 /// What a member sees in one check. Checks follow each other after [`limits::LINK_CHECK_INTERVAL`].
@@ -29,7 +29,7 @@ impl Streak {
 
 /// The verdict on a member's link, and what the next one needs of the past.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Judge {
+pub(in crate::raft) struct LinkMonitor {
     verdict: Option<Link>,
     unheard: Streak,
     unreached: Streak,
@@ -37,13 +37,13 @@ pub(in crate::raft) struct Judge {
     cut_off: Streak,
 }
 
-impl Judge {
-    /// Returns the next verdict. After [`Link::Mended`], the caller catches up, and then takes a new judge.
-    pub(in crate::raft) fn next(&mut self, check: Check) -> Option<Severance> {
+impl LinkMonitor {
+    /// Returns the next verdict. After [`Link::CatchingUp`], the caller catches up, and then takes a new monitor.
+    pub(in crate::raft) fn next(&mut self, check: Check) -> Option<Partition> {
         let Check { hears_leader, reaches_leader, is_spared, slack } = check;
         // The timeout may have passed during an election, and the new leader must still connect.
-        let is_unheard = self.unheard.next(is_spared && !hears_leader) > limits::SEVERANCE_TIME + slack;
-        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > limits::SEVERANCE_TIME;
+        let is_unheard = self.unheard.next(is_spared && !hears_leader) > limits::PARTITION_TIME + slack;
+        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > limits::PARTITION_TIME;
         let has_lapsed = self.without_evidence.next(!is_spared) > limits::EVIDENCE_LAPSE + slack;
         if is_unheard {
             self.verdict = Some(Link::BrokenFromLeader);
@@ -52,16 +52,16 @@ impl Judge {
         } else if has_lapsed {
             self.verdict = None;
         } else if hears_leader && reaches_leader && self.verdict.is_some() {
-            self.verdict = Some(Link::Mended);
+            self.verdict = Some(Link::CatchingUp);
         }
         let is_settled = self.cut_off.next(self.verdict.is_some()) > limits::BALANCER_TIME;
-        self.verdict.map(|link| Severance { link, is_settled })
+        self.verdict.map(|link| Partition { link, is_settled })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Link::{BrokenFromLeader, BrokenToLeader, Mended};
+    use super::Link::{BrokenFromLeader, BrokenToLeader, CatchingUp};
     use super::*;
 
     const SOUND: Check =
@@ -71,41 +71,41 @@ mod tests {
     const ALONE: Check = Check { is_spared: false, reaches_leader: false, ..UNHEARD };
     const NEEDED: Check = Check { is_spared: false, ..SOUND };
 
-    impl Judge {
-        fn after(&mut self, check: Check, seconds: u128) -> Option<Severance> {
+    impl LinkMonitor {
+        fn after(&mut self, check: Check, seconds: u128) -> Option<Partition> {
             (0..seconds * 1_000 / limits::LINK_CHECK_INTERVAL.as_millis()).fold(None, |_, _| self.next(check))
         }
 
         fn sees(&mut self, check: Check, seconds: u128) -> Option<Link> {
-            self.after(check, seconds).map(|severance| severance.link)
+            self.after(check, seconds).map(|partition| partition.link)
         }
     }
 
     #[test]
     fn only_a_fault_that_lasts_beside_a_working_leader_counts() {
-        let after = |check, seconds| Judge::default().sees(check, seconds);
+        let after = |check, seconds| LinkMonitor::default().sees(check, seconds);
         assert_eq!([after(UNHEARD, 2), after(UNREACHED, 2)], [Some(BrokenFromLeader), Some(BrokenToLeader)]);
         assert_eq!([after(UNHEARD, 1), after(ALONE, 600), after(NEEDED, 600)], [None; 3]);
         let slow = Check { slack: Duration::from_secs(2), ..UNHEARD };
         assert_eq!([after(slow, 3), after(slow, 4)], [None, Some(BrokenFromLeader)]);
-        let mut member = Judge::default();
+        let mut member = LinkMonitor::default();
         for check in [UNHEARD, ALONE, UNHEARD, SOUND, UNREACHED, UNHEARD] {
             assert_eq!(member.sees(check, 1), None);
         }
     }
 
     #[test]
-    fn a_severance_outlasts_an_election_but_not_the_end_of_the_evidence() {
-        let mut member = Judge::default();
+    fn a_partition_outlasts_an_election_but_not_the_end_of_the_evidence() {
+        let mut member = LinkMonitor::default();
         member.sees(UNHEARD, 2);
         assert_eq!([member.sees(ALONE, 4), member.sees(ALONE, 2)], [Some(BrokenFromLeader), None]);
         member.sees(UNHEARD, 2);
-        assert_eq!(member.sees(SOUND, 1), Some(Mended));
+        assert_eq!(member.sees(SOUND, 1), Some(CatchingUp));
     }
 
     #[test]
-    fn a_severance_settles_after_the_time_of_balancers_whatever_its_link_does() {
-        let mut member = Judge::default();
+    fn a_partition_settles_after_the_time_of_balancers_whatever_its_link_does() {
+        let mut member = LinkMonitor::default();
         let checks = [(UNHEARD, 2), (SOUND, 1), (UNREACHED, 2), (UNREACHED, 1), (SOUND, 1)];
         let settled = checks.map(|(check, seconds)| member.after(check, seconds).unwrap().is_settled);
         assert_eq!(settled, [false, false, false, true, true]);

@@ -27,7 +27,7 @@ const SOME_KEY: &[u8] = b"\0";
 
 /// The etcd, or the Setstone cluster in its place.
 #[derive(Clone, Debug)]
-pub struct Old(Remote, Local);
+pub struct SourceCluster(Remote, Local);
 
 /// What a source is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub enum Kind {
     Setstone,
 }
 
-impl Old {
+impl SourceCluster {
     pub fn new(remote: Remote, local: Local) -> Self {
         Self(remote, local)
     }

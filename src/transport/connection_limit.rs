@@ -19,13 +19,13 @@ use crate::transport::writes_through::writes_through;
 
 /// Admits connections up to a limit. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Door {
+pub struct ConnectionLimit {
     slots: Arc<Semaphore>,
     addresses: Addresses,
     refused: RefusedConnections,
 }
 
-impl Door {
+impl ConnectionLimit {
     /// Admits at most `connections` at once, and for each address what `addresses` permit. `refused` counts
     /// the connections that are closed.
     pub fn new(connections: usize, addresses: Addresses, refused: RefusedConnections) -> Self {
@@ -68,19 +68,19 @@ impl Door {
                 bytes: PREFACE.len(),
                 end: Box::pin(tokio::time::sleep(limits::CONNECTION_HEADER_TIMEOUT)),
             }),
-            door: self.clone(),
+            connection_limit: self.clone(),
             _slot: slot,
             _visit: visit,
         }))
     }
 }
 
-/// See [`Door::admit_http2`].
+/// See [`ConnectionLimit::admit_http2`].
 struct Admitted {
     stream: Box<dyn Stream>,
     /// `None` once the preface has arrived.
     awaited: Option<Awaited>,
-    door: Door,
+    connection_limit: ConnectionLimit,
     _slot: OwnedSemaphorePermit,
     _visit: Visit,
 }
@@ -109,7 +109,7 @@ impl AsyncRead for Admitted {
         }
         // Single bytes do not extend the deadline.
         if awaited.end.as_mut().poll(cx).is_ready() {
-            this.door.was_silent();
+            this.connection_limit.was_silent();
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         read
@@ -134,31 +134,38 @@ mod tests {
 
     const HOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-    fn door(connections: usize, each: usize) -> (Door, RefusedConnections) {
+    fn connection_limit(connections: usize, each: usize) -> (ConnectionLimit, RefusedConnections) {
         let per_address = PerAddress { connections: each, ..PerAddress::default() };
         let refused = RefusedConnections::default();
-        (Door::new(connections, Addresses::new(per_address, Counter::default()), refused.clone()), refused)
+        (
+            ConnectionLimit::new(
+                connections,
+                Addresses::new(per_address, Counter::default()),
+                refused.clone(),
+            ),
+            refused,
+        )
     }
 
     #[tokio::test]
     async fn each_refusal_is_counted_by_its_reason_and_leaves_no_trace() {
-        let (door, refused) = door(3, 2);
+        let (connection_limit, refused) = connection_limit(3, 2);
         let other = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
-        let two = [door.admit(HOST).unwrap(), door.admit(HOST).unwrap()];
-        assert!(door.admit(HOST).is_none());
+        let two = [connection_limit.admit(HOST).unwrap(), connection_limit.admit(HOST).unwrap()];
+        assert!(connection_limit.admit(HOST).is_none());
         assert_eq!((refused.full.get(), refused.address.get()), (0, 1));
-        let third = door.admit(other).expect("the refused one has no slot");
-        assert!(door.admit(other).is_none());
+        let third = connection_limit.admit(other).expect("the refused one has no slot");
+        assert!(connection_limit.admit(other).is_none());
         assert_eq!((refused.full.get(), refused.address.get()), (1, 1));
         drop((two, third));
-        assert_eq!(door.slots.available_permits(), 3);
+        assert_eq!(connection_limit.slots.available_permits(), 3);
     }
 
     #[tokio::test(start_paused = true)]
     async fn whoever_trickles_before_the_preface_is_there_is_cut_off() {
-        let (door, refused) = door(8, 8);
+        let (connection_limit, refused) = connection_limit(8, 8);
         let (mut client, server) = tokio::io::duplex(64);
-        let mut server = door.admit_http2(Box::new(server), HOST).unwrap();
+        let mut server = connection_limit.admit_http2(Box::new(server), HOST).unwrap();
         let begin = Instant::now();
         let trickle = tokio::spawn(async move {
             for byte in PREFACE.iter().take(PREFACE.len() - 1) {
@@ -177,14 +184,14 @@ mod tests {
         assert_eq!(refused.silent.get(), 1);
         drop(server);
         trickle.await.unwrap();
-        assert_eq!(door.slots.available_permits(), 8);
+        assert_eq!(connection_limit.slots.available_permits(), 8);
     }
 
     #[tokio::test(start_paused = true)]
     async fn whoever_greeted_may_be_silent_for_ever() {
-        let (door, refused) = door(8, 8);
+        let (connection_limit, refused) = connection_limit(8, 8);
         let (mut client, server) = tokio::io::duplex(64);
-        let mut server = door.admit_http2(Box::new(server), HOST).unwrap();
+        let mut server = connection_limit.admit_http2(Box::new(server), HOST).unwrap();
         client.write_all(PREFACE).await.unwrap();
         let mut seen = [0; PREFACE.len()];
         server.read_exact(&mut seen).await.unwrap();
