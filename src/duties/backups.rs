@@ -47,7 +47,7 @@ trait Member: Send + Sync {
 
 impl Member for Uploading {
     fn id(&self) -> (Branch, Ordinal) {
-        (self.branch(), self.consensus.id().ordinal())
+        (self.branch(), self.core.id().ordinal())
     }
 
     fn introduce<'a>(&'a self, catalog: &'a mut Catalog) -> BoxFuture<'a, Result<(), PlaceError>> {
@@ -55,30 +55,29 @@ impl Member for Uploading {
     }
 
     fn rank(&self) -> Option<u32> {
-        let consensus = &self.consensus;
         let leader =
-            consensus.leader().filter(|_| consensus.leader_is_alive() && !consensus.is_quarantined())?;
-        rank(consensus.id(), &consensus.membership()?.ids(), leader)
+            self.core.leader().filter(|_| self.peers.leader_is_alive() && !self.core.is_quarantined())?;
+        rank(self.core.id(), &self.core.membership()?.ids(), leader)
     }
 
     fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>> {
         Box::pin(async move {
-            let (consensus, until) = (&self.consensus, Instant::now() + limits::TIMELINE_PATIENCE);
-            consensus.barrier().await?;
+            let until = Instant::now() + limits::TIMELINE_PATIENCE;
+            self.reads.barrier().await?;
             // A copy of the volumes must not make a backup in the timeline of the original.
             while self.awaits_leader() && Instant::now() < until {
                 sleep(limits::UPLOAD_POLL).await;
             }
-            consensus.check_quarantine()?;
-            let (index, discarded) = (consensus.position().applied_index, self.discarded());
-            let backup = consensus.backup().await?;
-            consensus.machine().wait_idle().await;
+            self.core.check_quarantine()?;
+            let (index, discarded) = (self.reads.position().applied_index, self.discarded());
+            let backup = self.backups.backup().await?;
+            self.core.machine().wait_idle().await;
             if self.discarded() != discarded || discarded == Some(self.branch()) {
                 return Err(Error::NotServing("the content has just been replaced".into()));
             }
             // A later timeline has the backup in its history too.
             let follows =
-                consensus.machine().with_state(|state| state.following().map_or(0, |source| source.cluster));
+                self.core.machine().with_state(|state| state.following().map_or(0, |source| source.cluster));
             Ok((backup, Label { timeline: self.branch().timeline, index, follows }))
         })
     }
@@ -88,7 +87,7 @@ impl Member for Uploading {
     }
 
     fn has_reported_failure(&self) -> bool {
-        has_reported(&self.consensus, Uploads::Backups)
+        has_reported(&self.core, Uploads::Backups)
     }
 
     fn known_failure(&self) -> Option<String> {
@@ -96,10 +95,10 @@ impl Member for Uploading {
     }
 
     fn has_jumped_since(&self, backup: i64) -> bool {
-        let figures = self.consensus.machine().figures();
+        let figures = self.core.machine().figures();
         // With changes, a jump begins a chain, and that asks for its backup.
         !self.world.keeping.changes
-            && self.consensus.is_leader()
+            && self.core.is_leader()
             && has_jumped(backup, figures.revision, figures.is_restored)
     }
 
@@ -135,9 +134,9 @@ enum Failure {
 
 /// Makes backups until consensus ends.
 pub(super) async fn run(member: Uploading, settings: Backups) {
-    member.consensus.floor_reached().await;
-    let (world, metrics) = (member.world.clone(), member.consensus.metrics().clone());
-    let (unbased, duty) = (member.progress.unbased.clone(), member.consensus.duty(Task::Backups));
+    member.core.floor_reached().await;
+    let (world, metrics) = (member.world.clone(), member.core.metrics().clone());
+    let (unbased, duty) = (member.progress.unbased.clone(), member.core.duty(Task::Backups));
     Keeper { duty, unbased, ..Keeper::new(member, settings, world, metrics) }.run().await;
 }
 

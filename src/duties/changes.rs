@@ -72,7 +72,7 @@ fn usual_time(last: Duration, last_bytes: usize, bytes: usize) -> Duration {
 impl Tenure<'_> {
     /// Keeps the changes after `revision` for some seconds after `since`.
     pub(super) async fn hold(&self, revision: i64, since: Instant) {
-        let machine = self.member.consensus.machine();
+        let machine = self.member.core.machine();
         machine.wait_idle().await;
         *self.hold.lock() = Some(machine.hold_after(revision, since + limits::PIECE_HOLD));
     }
@@ -81,7 +81,7 @@ impl Tenure<'_> {
         &self,
         job: impl FnOnce(&Machine) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let machine = self.member.consensus.machine().clone();
+        let machine = self.member.core.machine().clone();
         let done = run_blocking(&*self.member.world.tasks, move || job(&machine)).await;
         Ok(done.map_err(|_| Error::Stopped)??)
     }
@@ -93,7 +93,7 @@ impl Tenure<'_> {
         branch: Branch,
         refused_since: Option<Instant>,
     ) -> Result<Found, Failure> {
-        let (member, machine) = (self.member, self.member.consensus.machine());
+        let (member, machine) = (self.member, self.member.core.machine());
         let revision = machine.figures().revision;
         let end = branch.at(revision);
         let find = |catalog: &Catalog| {
@@ -176,21 +176,20 @@ impl Tenure<'_> {
     async fn begin(&self, term: u64, ended: Option<Tip>) -> Result<Tip, Failure> {
         let member = self.member;
         // The chain of a deposed leader must not hide that of its successor.
-        member.consensus.barrier().await?;
+        member.reads.barrier().await?;
         if !member.leads(self.term) {
             return Err(Error::NoLeader.into());
         }
         let since = Instant::now().checked_sub(self.waiting_for()).unwrap_or(self.began);
         self.hold(0, Instant::now()).await;
-        let first = member.consensus.machine().with_state(|state| {
+        let first = member.core.machine().with_state(|state| {
             let mut backlog = member.progress.backlog.lock();
             backlog.clear();
             backlog.look(state, Instant::now(), member.now());
             backlog.batch()
         });
         let observed = first.ok_or(Error::Stopped)?.observed;
-        let mut tip =
-            Tip::first(member.consensus.mine().cluster, &observed, ended.map(|tip| tip.chain), term);
+        let mut tip = Tip::first(member.core.mine().cluster, &observed, ended.map(|tip| tip.chain), term);
         tip.mark = self.blocking(move |machine| mark_at(machine, observed.revision)).await?;
         member.progress.unbased.set(tip.chain, since);
         {
@@ -200,7 +199,7 @@ impl Tenure<'_> {
         }
         if let Some(ended) = ended.filter(|ended| ended.content == observed.content) {
             let (last, from, revision) = (time(ended.millis), ended.revision, observed.revision);
-            member.consensus.metrics().changes.gaps.inc();
+            member.core.metrics().changes.gaps.inc();
             member.warn(&format!(
                 "the uploaded changes have a gap after {last}, revision {from}; a new chain begins at revision {revision}"
             ));
@@ -234,7 +233,7 @@ impl Tenure<'_> {
     async fn upload_batch(&self, tip: &mut Tip, mut batch: Batch) -> bool {
         let mut opening = tip.open(&batch);
         loop {
-            let (from, to, compresses) = (*tip, batch.observed.revision, self.member.consensus.compresses());
+            let (from, to, compresses) = (*tip, batch.observed.revision, self.member.writes.compresses());
             // Before the empty piece goes up, so that compaction does not overtake the changes meanwhile.
             let read = self.retry(|| self.blocking(move |machine| read(machine, from, to, compresses))).await;
             if let Some(read) = &read {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::env::Clock;
 use crate::identity::NodeId;
 use crate::limits;
-use crate::raft::Consensus;
+use crate::raft::{Core, Peers};
 use crate::supervisor::{Rounds, ShortDuty};
 
 /// Returns the least number of milliseconds by which a peer's clock is ahead; negative if it is behind. The peer read
@@ -20,26 +20,26 @@ fn ahead(before: u64, theirs: u64, after: u64) -> i64 {
 }
 
 /// Compares the clocks until consensus ends.
-pub(crate) fn start(consensus: &Consensus, clock: Arc<dyn Clock>) {
-    let run = |rounds| run(consensus.clone(), clock, rounds);
-    consensus.ticker().add(ShortDuty::Clocks, limits::CLOCK_LOOK_INTERVAL, run);
+pub(crate) fn start(core: &Arc<Core>, peers: &Arc<Peers>, clock: Arc<dyn Clock>) {
+    let run = |rounds| run(core.clone(), peers.clone(), clock, rounds);
+    core.ticker().add(ShortDuty::Clocks, limits::CLOCK_LOOK_INTERVAL, run);
 }
 
-async fn run(consensus: Consensus, clock: Arc<dyn Clock>, rounds: Rounds) {
+async fn run(core: Arc<Core>, peers: Arc<Peers>, clock: Arc<dyn Clock>, rounds: Rounds) {
     let mut warned = BTreeMap::<NodeId, Instant>::new();
     loop {
         warned.retain(|_, at| at.elapsed() < limits::CLOCK_REMINDER);
-        let (me, leader) = (consensus.id(), consensus.leader());
-        let members = consensus.membership().unwrap_or_default().ids().into_iter();
-        let peers = members.filter(|id| *id != me && [Some(me), Some(*id)].contains(&leader));
-        let (consensus, clock) = (&consensus, &clock);
+        let (me, leader) = (core.id(), core.leader());
+        let members = core.membership().unwrap_or_default().ids().into_iter();
+        let others = members.filter(|id| *id != me && [Some(me), Some(*id)].contains(&leader));
+        let (peers, clock) = (&peers, &clock);
         let ask = |peer| async move {
             let before = clock.unix_millis();
-            let theirs = consensus.time_of(peer).await?;
+            let theirs = peers.time_of(peer).await?;
             Some((peer, ahead(before, theirs, clock.unix_millis())))
         };
         let mut largest = 0;
-        for (peer, millis) in join_all(peers.map(ask)).await.into_iter().flatten() {
+        for (peer, millis) in join_all(others.map(ask)).await.into_iter().flatten() {
             largest = largest.max(millis.unsigned_abs());
             if u128::from(millis.unsigned_abs()) > limits::CLOCK_DIFFERENCE.as_millis()
                 && !warned.contains_key(&peer)
@@ -49,7 +49,7 @@ async fn run(consensus: Consensus, clock: Arc<dyn Clock>, rounds: Rounds) {
                 tracing::warn!(%peer, peer_ahead_seconds, "high clock drift: the clocks of two members differ; synchronize them");
             }
         }
-        consensus.metrics().changes.clock_difference.set((largest / 1_000) as i64);
+        core.metrics().changes.clock_difference.set((largest / 1_000) as i64);
         rounds.duty.succeeded(limits::CLOCK_LOOK_INTERVAL);
         rounds.wait().await;
     }

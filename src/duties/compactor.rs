@@ -1,6 +1,7 @@
 //! Automatic compaction, with etcd's modes and intervals. [`Periodic`] decides what to compact and when; it is pure.
 //! Only the leader compacts. Every member records revisions, so that a new leader knows those of the past.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::progress::{Progress, between};
@@ -10,7 +11,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::proto::disks::{RevisionSample, Timers};
-use crate::raft::Consensus;
+use crate::raft::{Core, Peers, Writes};
 use crate::supervisor::Task;
 
 /// Number of revisions that are recorded in each period, or in each hour if the period is longer.
@@ -59,13 +60,13 @@ impl Periodic {
 
 /// Returns the highest revision at which a compaction removes nothing that `retention` covers. History of an unknown age
 /// counts as covered.
-pub(super) fn uncovered(consensus: &Consensus, retention: Option<AutoCompaction>) -> i64 {
-    let (content, revision) = consensus.machine().with_state(|state| (state.restored(), state.revision()));
+pub(super) fn uncovered(core: &Core, peers: &Peers, retention: Option<AutoCompaction>) -> i64 {
+    let (content, revision) = core.machine().with_state(|state| (state.restored(), state.revision()));
     match retention {
         None => revision,
         Some(AutoCompaction::Revision(kept)) => revision.saturating_sub(kept),
         Some(AutoCompaction::Periodic(period)) => {
-            let (periodic, mut timers) = (Periodic(period), consensus.offered_timers());
+            let (periodic, mut timers) = (Periodic(period), peers.offered_timers());
             // This drops the samples of another history.
             periodic.record(&mut timers, content, revision);
             periodic.expired(&timers).unwrap_or(0)
@@ -74,9 +75,9 @@ pub(super) fn uncovered(consensus: &Consensus, retention: Option<AutoCompaction>
 }
 
 /// Compacts periodically until consensus ends.
-pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Progress) {
-    let (machine, duty) = (consensus.machine(), consensus.duty(Task::AutoCompaction));
-    let may_compact = || consensus.is_leader() && !machine.follows();
+pub(super) async fn run(core: Arc<Core>, writes: Arc<Writes>, mode: AutoCompaction, progress: Progress) {
+    let (machine, duty) = (core.machine(), core.duty(Task::AutoCompaction));
+    let may_compact = || core.is_leader() && !machine.follows();
     match mode {
         AutoCompaction::Periodic(period) => loop {
             let periodic = Periodic(period);
@@ -87,7 +88,7 @@ pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Pr
             let pause = periodic.interval().min(limits::AUTO_COMPACTION_CHECK);
             if let Some(to) = due.filter(|_| may_compact()) {
                 simulated::tell(|| Seen::Compacts { revision: to, kept: period.as_millis() as u64 });
-                let compacted = compact(&consensus, to).await;
+                let compacted = compact(&writes, to).await;
                 duty.ended(&compacted, pause);
                 if compacted.is_ok() {
                     let mut timers = progress.timers();
@@ -105,7 +106,7 @@ pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Pr
                 let to = figures.revision.saturating_sub(kept);
                 let is_due = may_compact() && to > figures.compacted.max(0);
                 if is_due {
-                    compact(&consensus, to).await?;
+                    compact(&writes, to).await?;
                 }
                 Ok(is_due)
             };
@@ -116,9 +117,9 @@ pub(super) async fn run(consensus: Consensus, mode: AutoCompaction, progress: Pr
 }
 
 /// Compacts the store at `revision`.
-async fn compact(consensus: &Consensus, revision: i64) -> Result<(), String> {
+async fn compact(writes: &Arc<Writes>, revision: i64) -> Result<(), String> {
     let command = Command::Compact(Compact { revision, physical: false });
-    match consensus.propose(Request::anonymous(command)).await {
+    match writes.propose(Request::anonymous(command)).await {
         Ok(_) | Err(Error::Refused(Refusal::Compacted)) => {
             tracing::info!(revision, "automatic compaction is done");
             Ok(())

@@ -9,6 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -20,14 +21,30 @@ use crate::limits;
 use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::{Command, Request};
-use crate::raft::Consensus;
 use crate::raft::store::StoreHash;
+use crate::raft::{Consensus, Core, Peers, Reads, Writes};
 use crate::supervisor::Task;
 
 /// Interval between attempts of the comparison at start, while no other member can be compared.
 const RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of attempts of the comparison at start.
 const ATTEMPTS: u32 = 10;
+
+/// The parts that compare the stores.
+#[derive(Clone)]
+pub(crate) struct ComparisonParts {
+    core: Arc<Core>,
+    peers: Arc<Peers>,
+    reads: Arc<Reads>,
+    writes: Arc<Writes>,
+}
+
+impl From<&Consensus> for ComparisonParts {
+    fn from(consensus: &Consensus) -> Self {
+        let Consensus { core, peers, reads, writes, .. } = consensus.clone();
+        Self { core, peers, reads, writes }
+    }
+}
 
 /// Result of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,45 +142,45 @@ impl UnclearRounds {
 }
 
 /// Compares the digests periodically while this member leads.
-pub(crate) async fn digests_periodically(consensus: Consensus) {
-    let (duty, mut unclear) = (consensus.duty(Task::Digests), UnclearRounds::default());
+pub(crate) async fn digests_periodically(parts: ComparisonParts) {
+    let (duty, mut unclear) = (parts.core.duty(Task::Digests), UnclearRounds::default());
     duty.rests(limits::DIGESTS_INTERVAL);
     loop {
         tokio::time::sleep(limits::DIGESTS_INTERVAL).await;
-        let (verdict, cause) = compare_digests(&consensus).await;
+        let (verdict, cause) = compare_digests(&parts).await;
         if verdict != Verdict::NotCompared {
             duty.succeeded(limits::DIGESTS_INTERVAL);
-        } else if consensus.machine().figures().is_compacting() {
+        } else if parts.core.machine().figures().is_compacting() {
             // There is no new digest until the records are removed.
             duty.rests(limits::DIGESTS_INTERVAL);
-        } else if compares_digests(&consensus) && has_other_voters(&consensus) {
+        } else if compares_digests(&parts) && has_other_voters(&parts) {
             duty.failed(&verdict);
         } else {
             duty.rests(limits::DIGESTS_INTERVAL);
         }
         if unclear.is_due(&verdict) {
-            raise_alarm(&consensus, &verdict, cause).await;
+            raise_alarm(&parts, &verdict, cause).await;
         }
     }
 }
 
 /// Returns whether this member leads, and no alarm has stopped all members.
-fn compares_digests(consensus: &Consensus) -> bool {
-    consensus.is_leader() && !consensus.machine().is_corrupt()
+fn compares_digests(parts: &ComparisonParts) -> bool {
+    parts.core.is_leader() && !parts.core.machine().is_corrupt()
 }
 
 /// Returns whether a comparison must be possible. A learner may still lack the store.
-fn has_other_voters(consensus: &Consensus) -> bool {
-    consensus.membership().is_some_and(|membership| membership.voters().any(|id| id != consensus.id()))
+fn has_other_voters(parts: &ComparisonParts) -> bool {
+    parts.core.membership().is_some_and(|membership| membership.voters().any(|id| id != parts.core.id()))
 }
 
 /// Runs one comparison of the digests, if that is this member's task.
-async fn compare_digests(consensus: &Consensus) -> (Verdict, Cause) {
-    let Some(membership) = consensus.membership().filter(|_| compares_digests(consensus)) else {
+async fn compare_digests(parts: &ComparisonParts) -> (Verdict, Cause) {
+    let Some(membership) = parts.core.membership().filter(|_| compares_digests(parts)) else {
         return (Verdict::NotCompared, Cause::Held);
     };
-    let quarantined = consensus.machine().cluster().alarms.quarantined();
-    let ask = |member: NodeId| async move { (member, consensus.digests_of(member).await) };
+    let quarantined = parts.core.machine().cluster().alarms.quarantined();
+    let ask = |member: NodeId| async move { (member, parts.peers.digests_of(member).await) };
     let mut recent = BTreeMap::new();
     for (member, answer) in join_all(membership.ids().difference(&quarantined).copied().map(ask)).await {
         match answer {
@@ -187,13 +204,13 @@ async fn compare_digests(consensus: &Consensus) -> (Verdict, Cause) {
 }
 
 /// Compares the stores when the member starts.
-pub(super) async fn at_start(consensus: Consensus) {
+pub(super) async fn at_start(parts: ComparisonParts) {
     for _ in 0..ATTEMPTS {
         // The barrier ensures that all writes acknowledged before the start are applied.
-        if consensus.barrier().await.is_ok() {
-            let verdict = compare(&consensus).await;
+        if parts.reads.barrier().await.is_ok() {
+            let verdict = compare(&parts).await;
             if verdict != Verdict::NotCompared {
-                return raise_alarm(&consensus, &verdict, Cause::Held).await;
+                return raise_alarm(&parts, &verdict, Cause::Held).await;
             }
         }
         tokio::time::sleep(RETRY).await;
@@ -202,25 +219,25 @@ pub(super) async fn at_start(consensus: Consensus) {
 }
 
 /// Compares the stores periodically while this member leads.
-pub(super) async fn periodically(consensus: Consensus, interval: Duration, progress: Progress) {
-    let duty = consensus.duty(Task::Hashes);
+pub(super) async fn periodically(parts: ComparisonParts, interval: Duration, progress: Progress) {
+    let duty = parts.core.duty(Task::Hashes);
     let check = || async {
-        if !consensus.is_leader() {
+        if !parts.core.is_leader() {
             return Ok(false);
         }
-        let members = consensus.membership().unwrap_or_default().ids().len() as u32;
-        duty.begins_step((limits::CORRUPT_CHECK_TIMEOUT + consensus.slowest_pass()) * members);
-        let compacted = consensus.machine().figures().compacted;
-        let verdict = compare(&consensus).await;
-        if verdict == Verdict::NotCompared && has_other_voters(&consensus) {
+        let members = parts.core.membership().unwrap_or_default().ids().len() as u32;
+        duty.begins_step((limits::CORRUPT_CHECK_TIMEOUT + parts.core.slowest_pass()) * members);
+        let compacted = parts.core.machine().figures().compacted;
+        let verdict = compare(&parts).await;
+        if verdict == Verdict::NotCompared && has_other_voters(&parts) {
             tracing::warn!(
                 "the stores were not compared, because no other member sent a hash of the same revisions"
             );
             // Compactions may follow each other faster than a large store is read. The digests cover that store.
-            let was_overtaken = consensus.machine().figures().compacted != compacted;
+            let was_overtaken = parts.core.machine().figures().compacted != compacted;
             return if was_overtaken { Ok(false) } else { Err(verdict.to_string()) };
         }
-        raise_alarm(&consensus, &verdict, Cause::Held).await;
+        raise_alarm(&parts, &verdict, Cause::Held).await;
         Ok(true)
     };
     progress.every(interval, |timers| &mut timers.compared, &duty, check).await;
@@ -229,32 +246,34 @@ pub(super) async fn periodically(consensus: Consensus, interval: Duration, progr
 /// Runs one comparison now, and raises the alarm if the stores differ.
 #[cfg(test)]
 pub(crate) async fn compare_now(consensus: &Consensus) {
-    raise_alarm(consensus, &compare(consensus).await, Cause::Held).await;
+    let parts = &consensus.into();
+    raise_alarm(parts, &compare(parts).await, Cause::Held).await;
 }
 
 /// The same with the digests. Returns the verdict as text.
 #[cfg(test)]
 pub(crate) async fn compare_digests_now(consensus: &Consensus) -> String {
-    let (verdict, cause) = compare_digests(consensus).await;
-    raise_alarm(consensus, &verdict, cause).await;
+    let parts = &consensus.into();
+    let (verdict, cause) = compare_digests(parts).await;
+    raise_alarm(parts, &verdict, cause).await;
     verdict.to_string()
 }
 
 /// Runs one comparison of the hashes.
-async fn compare(consensus: &Consensus) -> Verdict {
+async fn compare(parts: &ComparisonParts) -> Verdict {
     let started = Instant::now();
-    let mine = match consensus.hash_for_members(0).await {
+    let mine = match parts.reads.hash_for_members(0).await {
         Ok(hash) => hash,
         Err(error) => {
             tracing::warn!(%error, "this member's store could not be read, so the stores were not compared");
             return Verdict::NotCompared;
         }
     };
-    let me = consensus.mine().node;
-    let Some(membership) = consensus.membership() else { return Verdict::NotCompared };
+    let me = parts.core.mine().node;
+    let Some(membership) = parts.core.membership() else { return Verdict::NotCompared };
     let mut hashes = BTreeMap::from([(me, mine)]);
     for member in membership.ids().into_iter().filter(|id| *id != me) {
-        match consensus.hash_of(member, mine.hash_revision).await {
+        match parts.peers.hash_of(member, mine.hash_revision).await {
             Ok(hash) => {
                 hashes.insert(member, hash);
             }
@@ -267,7 +286,7 @@ async fn compare(consensus: &Consensus) -> Verdict {
 }
 
 /// Raises the alarm if the stores differ.
-async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
+async fn raise_alarm(parts: &ComparisonParts, verdict: &Verdict, cause: Cause) {
     let whose = match verdict {
         Verdict::NotCompared | Verdict::Equal(_) => return,
         Verdict::Differ(members) => members.clone(),
@@ -282,7 +301,7 @@ async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
     tracing::error!(%verdict, "the members' stores differ; {effect}");
     let found = match verdict {
         Verdict::Differ(members) => {
-            let names: Vec<_> = members.iter().map(|id| consensus.name_of(*id)).collect();
+            let names: Vec<_> = members.iter().map(|id| parts.core.name_of(*id)).collect();
             format!("the data of {} differs from that of the majority", names.join(", "))
         }
         _ => format!("the members' stores differ: {verdict}"),
@@ -290,14 +309,14 @@ async fn raise_alarm(consensus: &Consensus, verdict: &Verdict, cause: Cause) {
     for member in whose {
         let alarm = Alarm { kind: AlarmKind::Corrupt, member };
         let command = AlarmCommand { alarm, cause, raised: true };
-        if let Err(error) = consensus.set_alarm(command).await {
+        if let Err(error) = parts.writes.set_alarm(command).await {
             tracing::error!(%error, %member, "the CORRUPT alarm could not be raised");
             return;
         }
     }
-    let event = consensus.content_event(&format!("{found}; {effect}"));
+    let event = parts.core.content_event(&format!("{found}; {effect}"));
     if let Err(error) =
-        consensus.propose(Request::anonymous(Command::Cluster(ClusterCommand::Note(event)))).await
+        parts.writes.propose(Request::anonymous(Command::Cluster(ClusterCommand::Note(event)))).await
     {
         tracing::debug!(%error, "the event about the CORRUPT alarm was not recorded");
     }

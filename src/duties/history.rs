@@ -2,6 +2,7 @@
 //! room of the indexes, this bound yields to the changes that backups or a standby still need.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use tokio::time::Instant;
 
@@ -11,8 +12,24 @@ use crate::limits;
 use crate::mvcc::Measure;
 use crate::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::mvcc::conditions::{POSITIONS_LEVEL, StandbyPosition};
-use crate::raft::Consensus;
+use crate::raft::{Consensus, Core, QuotaKeeper, Reads, Writes};
 use crate::supervisor::Task;
+
+/// The parts that compact for the sake of memory.
+#[derive(Clone)]
+pub(crate) struct MemoryParts {
+    pub(super) core: Arc<Core>,
+    pub(super) reads: Arc<Reads>,
+    pub(super) quota: Arc<QuotaKeeper>,
+    pub(super) writes: Arc<Writes>,
+}
+
+impl From<&Consensus> for MemoryParts {
+    fn from(consensus: &Consensus) -> Self {
+        let Consensus { core, reads, quota, writes, .. } = consensus.clone();
+        Self { core, reads, quota, writes }
+    }
+}
 
 /// The bound, and what a member remembers between two checks of it.
 pub(crate) struct HistoryBound {
@@ -80,46 +97,46 @@ impl HistoryBound {
     }
 
     /// Notes the reports of the standbys. Call it often, because their age counts from the first sight.
-    pub(super) fn look_at_standbys(&mut self, consensus: &Consensus) {
-        self.standbys.see(consensus.machine().conditions().positions, Instant::now());
+    pub(super) fn look_at_standbys(&mut self, parts: &MemoryParts) {
+        self.standbys.see(parts.core.machine().conditions().positions, Instant::now());
     }
 
     /// Returns the revision after which the backups need the changes; `None` if this member does not know.
-    fn uploaded(&self, consensus: &Consensus) -> Option<i64> {
+    fn uploaded(&self, parts: &MemoryParts) -> Option<i64> {
         match &self.uploads {
             Some(uploads) if uploads.world.keeping.changes => *uploads.progress.uploaded.lock(),
             // The leader may have other settings.
-            None if !consensus.is_leader() && consensus.machine().figures().timeline.is_some() => None,
+            None if !parts.core.is_leader() && parts.core.machine().figures().timeline.is_some() => None,
             Some(_) | None => Some(i64::MAX),
         }
     }
 
     /// Returns the highest revision at which this member may compact; `None` if there is none.
-    fn highest(&mut self, consensus: &Consensus) -> Option<i64> {
-        self.look_at_standbys(consensus);
+    fn highest(&mut self, parts: &MemoryParts) -> Option<i64> {
+        self.look_at_standbys(parts);
         // A lower level does not know its standbys.
-        let figures = Some(consensus.machine().figures()).filter(|now| now.level >= POSITIONS_LEVEL)?;
-        let needed = self.standbys.recent(Instant::now()).chain([self.uploaded(consensus)?]);
+        let figures = Some(parts.core.machine().figures()).filter(|now| now.level >= POSITIONS_LEVEL)?;
+        let needed = self.standbys.recent(Instant::now()).chain([self.uploaded(parts)?]);
         Some(highest(needed, figures.compacted, figures.revision)).filter(|it| *it > figures.compacted.max(0))
     }
 
     /// Returns whether a survey may find something to free.
-    pub(super) fn is_worth_a_survey(&mut self, consensus: &Consensus) -> bool {
-        let history = consensus.machine().figures().history_index_bytes;
-        self.highest(consensus).is_some_and(|highest| {
+    pub(super) fn is_worth_a_survey(&mut self, parts: &MemoryParts) -> bool {
+        let history = parts.core.machine().figures().history_index_bytes;
+        self.highest(parts).is_some_and(|highest| {
             self.futile.is_none_or(|last| !last.holds(highest, history, Instant::now()))
         })
     }
 
     /// Compacts the oldest history until `kept` bytes are left, as far as it is not spared. Returns whether it has.
-    pub(super) async fn compact(&mut self, consensus: &Consensus, kept: u64) -> Result<bool, Error> {
+    pub(super) async fn compact(&mut self, parts: &MemoryParts, kept: u64) -> Result<bool, Error> {
         // A member that lags may not know the last compaction, or a new standby.
-        consensus.barrier().await?;
-        let (started, machine) = (Instant::now(), consensus.machine());
+        parts.reads.barrier().await?;
+        let (started, machine) = (Instant::now(), parts.core.machine());
         let history = machine.figures().history_index_bytes;
-        consensus.duty(Task::IndexMemory).begins_step(consensus.slowest_pass());
+        parts.core.duty(Task::IndexMemory).begins_step(parts.core.slowest_pass());
         let Some(survey) = machine.survey(Measure::Memory).await? else { return Ok(false) };
-        let Some(highest) = self.highest(consensus).map(|it| it.min(survey.revision())) else {
+        let Some(highest) = self.highest(parts).map(|it| it.min(survey.revision())) else {
             return Ok(false);
         };
         if history.saturating_sub(survey.freed_at(highest)) > self.bytes && highest < survey.revision() {
@@ -136,7 +153,7 @@ impl HistoryBound {
         };
         self.futile = None;
         let request = Request::anonymous(Command::Compact(Compact { revision, physical: false }));
-        match consensus.propose(request).await {
+        match parts.writes.propose(request).await {
             Ok(_) => {
                 tracing::info!(revision, history, bound = self.bytes, "compacted old history at its bound");
             }

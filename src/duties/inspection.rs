@@ -117,7 +117,7 @@ impl Tenure<'_> {
     /// Waits until the users are newer than the timeline says. Of two histories with the same keys, a restore takes the
     /// one with newer users, so a new timeline must tell.
     async fn users_have_changed(&self) {
-        let users = || self.member.consensus.machine().with_state(State::users_version);
+        let users = || self.member.core.machine().with_state(State::users_version);
         while self.member.timeline().is_none_or(|timeline| timeline.users >= users()) {
             sleep(limits::PIECE_INTERVAL).await;
         }
@@ -136,7 +136,7 @@ impl Tenure<'_> {
             self.standing.lock().must_mend = true;
             self.member.progress.looked.notify_one();
         } else {
-            let revision = self.member.consensus.machine().figures().revision;
+            let revision = self.member.core.machine().figures().revision;
             self.member
                 .progress
                 .unbased
@@ -208,7 +208,7 @@ impl Tenure<'_> {
         let has_same_keys = self.standing.lock().checked_keys == keys;
         checked.retain(|name, _| has_same_keys && names.contains(name));
         // Without new pieces, a backup replaces the old ones only after a write.
-        let has_no_write = self.member.consensus.machine().figures().revision <= uploaded;
+        let has_no_write = self.member.core.machine().figures().revision <= uploaded;
         let pieces_stay = has_no_write && !self.member.world.keeping.changes;
         for (number, name) in names.into_iter().enumerate() {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };

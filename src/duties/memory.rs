@@ -4,11 +4,11 @@
 use tokio::time::{Instant, sleep, timeout};
 
 use super::history::HistoryBound;
+use super::history::MemoryParts;
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::Measure;
 use crate::mvcc::command::{Command, Compact, Request};
-use crate::raft::Consensus;
 use crate::supervisor::Task;
 
 /// Returns the size of the indexes, or of their history, at which a member surveys it. A follower begins later, so that it seldom acts
@@ -46,15 +46,15 @@ impl Futile {
 }
 
 /// Watches the size of the indexes until consensus ends.
-pub(crate) async fn run(consensus: Consensus, mut bound: Option<HistoryBound>) {
-    let (mut applied, mut futile) = (consensus.machine().watch_applied(), None);
-    let duty = consensus.duty(Task::IndexMemory);
+pub(crate) async fn run(parts: MemoryParts, mut bound: Option<HistoryBound>) {
+    let (mut applied, mut futile) = (parts.core.machine().watch_applied(), None);
+    let duty = parts.core.duty(Task::IndexMemory);
     loop {
-        let mut checked = check(&consensus, &mut futile).await;
-        consensus.room().headroom.set_index_limit(None);
+        let mut checked = check(&parts, &mut futile).await;
+        parts.quota.room().headroom.set_index_limit(None);
         if let Some(bound) = bound.as_mut().filter(|_| checked.is_ok()) {
-            checked = check_history(&consensus, bound).await;
-            consensus.room().headroom.set_index_limit(None);
+            checked = check_history(&parts, bound).await;
+            parts.quota.room().headroom.set_index_limit(None);
         }
         duty.ended(&checked, limits::QUOTA_CHECK_INTERVAL);
         if let Err(error) = checked {
@@ -67,10 +67,10 @@ pub(crate) async fn run(consensus: Consensus, mut bound: Option<HistoryBound>) {
     }
 }
 
-async fn check(consensus: &Consensus, futile: &mut Option<Futile>) -> Result<(), Error> {
-    let machine = consensus.machine();
+async fn check(parts: &MemoryParts, futile: &mut Option<Futile>) -> Result<(), Error> {
+    let machine = parts.core.machine();
     let (figures, Some(room)) = (machine.figures(), machine.index_room()) else { return Ok(()) };
-    let threshold = threshold(room, consensus.is_leader());
+    let threshold = threshold(room, parts.core.is_leader());
     if figures.index_bytes < threshold {
         *futile = None;
         return Ok(());
@@ -80,18 +80,18 @@ async fn check(consensus: &Consensus, futile: &mut Option<Futile>) -> Result<(),
     {
         return Ok(());
     }
-    let slow_writes = || consensus.room().headroom.set_index_limit(Some(write_limit(room)));
+    let slow_writes = || parts.quota.room().headroom.set_index_limit(Some(write_limit(room)));
     if futile.is_none() {
         slow_writes();
     }
     if figures.is_compacting() {
-        finish_compaction(consensus).await;
+        finish_compaction(parts).await;
         return Ok(());
     }
     // A member that lags may not know the last compaction, and one that is cut off would survey in vain.
-    consensus.barrier().await?;
+    parts.reads.barrier().await?;
     let started = Instant::now();
-    consensus.duty(Task::IndexMemory).begins_step(consensus.slowest_pass());
+    parts.core.duty(Task::IndexMemory).begins_step(parts.core.slowest_pass());
     let survey = machine.survey(Measure::Memory).await?;
     let Some(survey) = survey.filter(|survey| survey.used() >= threshold) else { return Ok(()) };
     let (used, live) = (survey.used(), survey.live());
@@ -102,20 +102,21 @@ async fn check(consensus: &Consensus, futile: &mut Option<Futile>) -> Result<(),
     };
     *futile = None;
     slow_writes();
-    consensus.propose(Request::anonymous(Command::Compact(Compact { revision, physical: false }))).await?;
+    parts.writes.propose(Request::anonymous(Command::Compact(Compact { revision, physical: false }))).await?;
     tracing::info!(revision, used, live, room, "compacted old history to free memory");
-    finish_compaction(consensus).await;
+    finish_compaction(parts).await;
     Ok(())
 }
 
-async fn check_history(consensus: &Consensus, bound: &mut HistoryBound) -> Result<(), Error> {
-    let (machine, figures) = (consensus.machine(), consensus.machine().figures());
-    bound.look_at_standbys(consensus);
-    if figures.history_index_bytes < threshold(bound.bytes, consensus.is_leader()) || !machine.may_make_room()
+async fn check_history(parts: &MemoryParts, bound: &mut HistoryBound) -> Result<(), Error> {
+    let (machine, figures) = (parts.core.machine(), parts.core.machine().figures());
+    bound.look_at_standbys(parts);
+    if figures.history_index_bytes < threshold(bound.bytes, parts.core.is_leader())
+        || !machine.may_make_room()
     {
         return Ok(());
     }
-    if !figures.is_compacting() && !bound.is_worth_a_survey(consensus) {
+    if !figures.is_compacting() && !bound.is_worth_a_survey(parts) {
         return Ok(());
     }
     // Compaction makes no pauses while there is a limit. Writes wait only if they outrun it by far, or fill the room.
@@ -123,16 +124,16 @@ async fn check_history(consensus: &Consensus, bound: &mut HistoryBound) -> Resul
     let live = figures.index_bytes.saturating_sub(figures.history_index_bytes);
     let limit =
         live.saturating_add(bound.ceiling(figures.history_index_bytes)).min(of_room.unwrap_or(u64::MAX));
-    consensus.room().headroom.set_index_limit(Some(limit));
-    if figures.is_compacting() || bound.compact(consensus, threshold(bound.bytes, true) / 2).await? {
-        finish_compaction(consensus).await;
+    parts.quota.room().headroom.set_index_limit(Some(limit));
+    if figures.is_compacting() || bound.compact(parts, threshold(bound.bytes, true) / 2).await? {
+        finish_compaction(parts).await;
     }
     Ok(())
 }
 
 /// Waits until the compacted records are removed.
-async fn finish_compaction(consensus: &Consensus) {
-    let (machine, deadline) = (consensus.machine(), Instant::now() + limits::QUOTA_WAIT);
+async fn finish_compaction(parts: &MemoryParts) {
+    let (machine, deadline) = (parts.core.machine(), Instant::now() + limits::QUOTA_WAIT);
     while machine.figures().is_compacting() && Instant::now() < deadline {
         // It may have paused for a snapshot or a read.
         machine.resume_compaction();

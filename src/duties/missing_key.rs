@@ -19,7 +19,7 @@ fn newest(catalog: &Catalog) -> Vec<Name> {
 
 impl Uploading {
     fn missing_key(&self) -> Option<String> {
-        self.consensus.metrics().changes.missing_key.lock().clone()
+        self.core.metrics().changes.missing_key.lock().clone()
     }
 
     /// Returns whether this member has no key file, and has found the newest backup encrypted.
@@ -31,7 +31,7 @@ impl Uploading {
         let reason = backup.map(|name| {
             format!("it has no key, and the newest backup is encrypted: {}", self.folder.at(&name))
         });
-        let mut known = self.consensus.metrics().changes.missing_key.lock();
+        let mut known = self.core.metrics().changes.missing_key.lock();
         if let (None, Some(reason)) = (&*known, &reason) {
             tracing::error!("this member uploads nothing, because {reason}");
         }
@@ -110,11 +110,11 @@ impl Uploading {
             // Nothing announces that a key is missing, or that a peer has one.
             sleep(limits::PIECE_INTERVAL).await;
             let cannot_encrypt = self.lacks_key() || self.folder.places.key_error().is_some();
-            if !(cannot_encrypt && self.consensus.is_leader()) {
+            if !(cannot_encrypt && self.core.is_leader()) {
                 continue;
             }
             let holders = (self.world.key_holders)();
-            if self.consensus.step_down(Cause::MissingKey, Some(holders)).await {
+            if self.leadership.step_down(Cause::MissingKey, Some(holders)).await {
                 self.warn("this member has handed over the lead, because it has no key for the backups");
             }
         }

@@ -1,5 +1,5 @@
-//! Periodic background tasks of a member. Most of them act on the leader only. The module uses the handle of
-//! `raft`, the values of `mvcc` and the configuration. It does not depend on the API or on membership.
+//! Periodic background tasks of a member. Most of them act on the leader only. Each gets the parts that it uses of
+//! `raft`. The module does not depend on the API or on membership.
 //!
 //! * `volume`: where duties keep their files
 //! * `scrub`: finds damage to the state early, and starts its repair; on every member
@@ -61,61 +61,69 @@ pub(crate) fn start(
     volume: Volume,
     surroundings: Surroundings,
 ) -> Option<Uploading> {
+    let Consensus { core, peers, reads, writes, .. } = consensus;
     let maintenance = &tuning.maintenance;
-    consensus.spawn(Task::Scrub, scrub::run(consensus.clone(), volume.clone()));
+    core.spawn(Task::Scrub, scrub::run(consensus.into(), volume.clone()));
     if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
-        consensus.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
+        core.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
     }
     let uploads = maintenance.backups.as_ref().map(|settings| Uploading {
-        consensus: consensus.clone(),
+        core: core.clone(),
+        peers: peers.clone(),
+        reads: reads.clone(),
+        writes: writes.clone(),
+        backups: consensus.backups.clone(),
+        leadership: consensus.leadership.clone(),
         world: surroundings.clone(),
         folder: Folder { places: surroundings.places.clone(), place: settings.to.clone() },
         progress: std::sync::Arc::default(),
     });
     if compact_near_quota {
-        quota::start(consensus, maintenance);
+        quota::start(&consensus.into(), maintenance);
         let bound =
             history_memory.bytes(maintenance).map(|bytes| history::HistoryBound::new(bytes, uploads.clone()));
-        consensus.spawn(Task::IndexMemory, memory::run(consensus.clone(), bound));
+        core.spawn(Task::IndexMemory, memory::run(consensus.into(), bound));
     } else {
-        consensus
-            .spawn(Task::Defragmentation, quota::defragment_standby(consensus.clone(), maintenance.quota()));
+        core.spawn(Task::Defragmentation, quota::defragment_standby(consensus.into(), maintenance.quota()));
     }
-    consensus.spawn(Task::Digests, corruption::digests_periodically(consensus.clone()));
+    core.spawn(Task::Digests, corruption::digests_periodically(consensus.into()));
     if maintenance.corrupt_check_at_start {
-        consensus.spawn(Task::Job, corruption::at_start(consensus.clone()));
+        core.spawn(Task::Job, corruption::at_start(consensus.into()));
     }
     // Nobody reads the warning in a simulation, and further messages would change what each seed does.
     if !simulated::is_running() {
-        clocks::start(consensus, surroundings.clock);
+        clocks::start(core, peers, surroundings.clock);
     }
     let Some((settings, member)) = maintenance.backups.as_ref().zip(uploads) else {
-        uploads::end_reports(consensus);
+        uploads::end_reports(core, reads, writes);
         return None;
     };
     if member.world.keeping.changes {
-        consensus.spawn(Task::FolderWatch, member.clone().keep_looking());
+        core.spawn(Task::FolderWatch, member.clone().keep_looking());
     }
     let (tenure, key) = (tenure::run(member.clone()), member.clone().watch_key());
-    consensus.spawn(Task::Tenure, async {
+    core.spawn(Task::Tenure, async {
         tokio::select! {
             () = tenure => {}
             () = key => {}
         }
     });
-    consensus.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
+    core.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
     Some(member)
 }
 
 /// Starts the duties whose periods may be longer than the life of a process, and keeps their timers.
 async fn start_timed(consensus: Consensus, maintenance: Maintenance, volume: Volume) {
-    let progress = progress::Progress::resume(&consensus, &volume).await;
+    let Consensus { core, peers, reads, writes, .. } = &consensus;
+    let progress = progress::Progress::resume(core, peers, reads, &volume).await;
     if let Some(mode) = maintenance.auto_compaction {
-        consensus.spawn(Task::AutoCompaction, compactor::run(consensus.clone(), mode, progress.clone()));
+        core.spawn(
+            Task::AutoCompaction,
+            compactor::run(core.clone(), writes.clone(), mode, progress.clone()),
+        );
     }
     if let Some(interval) = maintenance.corrupt_check_interval {
-        consensus
-            .spawn(Task::Hashes, corruption::periodically(consensus.clone(), interval, progress.clone()));
+        core.spawn(Task::Hashes, corruption::periodically((&consensus).into(), interval, progress.clone()));
     }
-    progress.keep_saving(consensus, volume).await;
+    progress.keep_saving(core, peers, volume).await;
 }

@@ -15,7 +15,7 @@ use super::volume::Volume;
 use crate::env::run_blocking;
 use crate::limits;
 use crate::proto::disks::Timers;
-use crate::raft::Consensus;
+use crate::raft::{Core, Peers, Reads};
 use crate::storage::{read_small_file, replace_file};
 use crate::supervisor::{Duty, Task};
 
@@ -55,20 +55,20 @@ pub(super) struct Progress {
 
 impl Progress {
     /// Resumes the timers of this volume, or else those of a peer.
-    pub(super) async fn resume(consensus: &Consensus, volume: &Volume) -> Self {
+    pub(super) async fn resume(core: &Core, peers: &Peers, reads: &Reads, volume: &Volume) -> Self {
         // An old state would make the samples look like those of another content.
-        while consensus.barrier().await.is_err() {
-            consensus.duty(Task::Timers).rests(limits::HEARTBEAT);
+        while reads.barrier().await.is_err() {
+            core.duty(Task::Timers).rests(limits::HEARTBEAT);
             sleep(limits::HEARTBEAT).await;
         }
-        let cluster_id = consensus.mine().cluster.0;
+        let cluster_id = core.mine().cluster.0;
         let is_ours = |timers: &Timers| timers.cluster_id == cluster_id;
         let mut found =
             volume.load(FILE).await.and_then(|bytes| Timers::decode(&*bytes).ok()).filter(is_ours);
         if found.is_none() {
-            let mut peers = consensus.membership().unwrap_or_default().ids();
-            peers.remove(&consensus.id());
-            let offered = join_all(peers.into_iter().map(|peer| consensus.timers_of(peer))).await;
+            let mut others = core.membership().unwrap_or_default().ids();
+            others.remove(&core.id());
+            let offered = join_all(others.into_iter().map(|peer| peers.timers_of(peer))).await;
             found = offered.into_iter().flatten().filter(is_ours).max_by_key(|timers| timers.now);
         }
         let timers = found.unwrap_or(Timers { cluster_id, ..Timers::default() });
@@ -76,11 +76,11 @@ impl Progress {
     }
 
     /// Saves the timers until consensus ends.
-    pub(super) async fn keep_saving(self, consensus: Consensus, volume: Volume) {
-        let duty = consensus.duty(Task::Timers);
+    pub(super) async fn keep_saving(self, core: &Core, peers: &Peers, volume: Volume) {
+        let duty = core.duty(Task::Timers);
         loop {
             let timers = self.timers().clone();
-            consensus.offer_timers(timers.clone());
+            peers.offer_timers(timers.clone());
             let saved = volume.save(FILE, &timers.encode_to_vec()).await;
             // A short run loses only a small part of its time, too.
             let pause =

@@ -2,6 +2,7 @@
 //! history and disarms the quota's alarm. A follower compacts only for a write that waits on it. Every member
 //! defragments its own files. [`super::quota_plan`] decides.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -15,16 +16,35 @@ use crate::mvcc::alarm::{AlarmCommand, Cause};
 use crate::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::mvcc::role::Role;
 use crate::mvcc::{Measure, Survey};
-use crate::raft::Consensus;
+use crate::raft::{Consensus, Core, FreeSpace, Peers, QuotaKeeper, Reads, StateKeeper, Writes};
 use crate::supervisor::Task;
 
+/// The parts that make room below the quota.
+#[derive(Clone)]
+pub(crate) struct QuotaParts {
+    core: Arc<Core>,
+    peers: Arc<Peers>,
+    free_space: Arc<FreeSpace>,
+    reads: Arc<Reads>,
+    quota: Arc<QuotaKeeper>,
+    writes: Arc<Writes>,
+    state_keeper: Arc<StateKeeper>,
+}
+
+impl From<&Consensus> for QuotaParts {
+    fn from(consensus: &Consensus) -> Self {
+        let Consensus { core, peers, free_space, reads, quota, writes, state_keeper, .. } = consensus.clone();
+        Self { core, peers, free_space, reads, quota, writes, state_keeper }
+    }
+}
+
 /// Starts the tasks.
-pub(super) fn start(consensus: &Consensus, maintenance: &Maintenance) {
+pub(super) fn start(parts: &QuotaParts, maintenance: &Maintenance) {
     // Without a quota there may still be an alarm from the time when there was one.
     let quota = Quota(u64::try_from(maintenance.quota()).unwrap_or(u64::MAX));
-    consensus.room().headroom.enable(quota.0);
+    parts.quota.room().headroom.enable(quota.0);
     let keeper = Keeper {
-        consensus: consensus.clone(),
+        parts: parts.clone(),
         quota,
         retention: maintenance.auto_compaction,
         next_survey: quota.next_survey(0, Kept::default()),
@@ -33,32 +53,32 @@ pub(super) fn start(consensus: &Consensus, maintenance: &Maintenance) {
         logged: None,
         compactions: 0,
     };
-    let surveys = survey_for_clients(consensus.clone(), quota);
-    consensus.spawn(Task::Quota, async move {
+    let surveys = survey_for_clients(parts.clone(), quota);
+    parts.core.spawn(Task::Quota, async move {
         tokio::join!(keeper.run(), surveys);
     });
-    consensus.spawn(Task::Defragmentation, defragment(consensus.clone(), quota));
+    parts.core.spawn(Task::Defragmentation, defragment(parts.clone(), quota));
 }
 
 /// Defragments while the cluster follows another one, for a member without the setting. An operator defragments a primary
 /// at its alarm, but a standby raises none, and would be full at its promotion.
-pub(super) async fn defragment_standby(consensus: Consensus, quota: i64) {
+pub(super) async fn defragment_standby(parts: QuotaParts, quota: i64) {
     let (mut role, quota) =
-        (consensus.machine().watch_role(), Quota(u64::try_from(quota).unwrap_or(u64::MAX)));
+        (parts.core.machine().watch_role(), Quota(u64::try_from(quota).unwrap_or(u64::MAX)));
     loop {
-        consensus.duty(Task::Defragmentation).rests(limits::DUTY_RETRY);
+        parts.core.duty(Task::Defragmentation).rests(limits::DUTY_RETRY);
         let is_primary = role.borrow_and_update().0 == Role::Primary;
         tokio::select! {
             biased;
             _ = role.changed() => {}
             () = sleep(limits::DUTY_RETRY), if is_primary => {}
-            () = defragment(consensus.clone(), quota), if !is_primary => {}
+            () = defragment(parts.clone(), quota), if !is_primary => {}
         }
     }
 }
 
 struct Keeper {
-    consensus: Consensus,
+    parts: QuotaParts,
     quota: Quota,
     retention: Option<AutoCompaction>,
     /// See [`Quota::next_survey`].
@@ -75,8 +95,8 @@ struct Keeper {
 
 impl Keeper {
     async fn run(mut self) {
-        let mut applied = self.consensus.machine().watch_applied();
-        let duty = self.consensus.duty(Task::Quota);
+        let mut applied = self.parts.core.machine().watch_applied();
+        let duty = self.parts.core.duty(Task::Quota);
         loop {
             applied.mark_unchanged();
             let checked = self.check().await;
@@ -90,7 +110,7 @@ impl Keeper {
             if pause.is_none() {
                 tokio::select! {
                     Ok(()) = applied.changed() => {}
-                    () = self.consensus.room().headroom.requested() => {}
+                    () = self.parts.quota.room().headroom.requested() => {}
                     () = sleep(limits::QUOTA_CHECK_INTERVAL) => {}
                 }
             }
@@ -99,8 +119,8 @@ impl Keeper {
 
     /// Returns the time until the next check; `None` if that can wait for a change.
     async fn check(&mut self) -> Result<Option<Duration>, Error> {
-        let machine = self.consensus.machine();
-        let (figures, wanted) = (machine.figures(), self.consensus.room().headroom.take_wanted());
+        let machine = self.parts.core.machine();
+        let (figures, wanted) = (machine.figures(), self.parts.quota.room().headroom.take_wanted());
         if !machine.is_settled() {
             return Ok(None);
         }
@@ -121,7 +141,7 @@ impl Keeper {
             // Only the source decides about compactions.
             Step::Survey if machine.follows() => Ok(None),
             Step::Survey => {
-                self.consensus.duty(Task::Quota).begins_step(self.consensus.slowest_pass());
+                self.parts.core.duty(Task::Quota).begins_step(self.parts.core.slowest_pass());
                 let started = Instant::now();
                 let Some(survey) = machine.survey(Measure::Quota).await? else {
                     return Ok(Some(Duration::ZERO));
@@ -136,18 +156,19 @@ impl Keeper {
 
     fn situation(&self, wanted: u64) -> Situation {
         Situation {
-            used: self.consensus.machine().figures().history_bytes,
+            used: self.parts.core.machine().figures().history_bytes,
             wanted,
-            leads: self.consensus.is_leader(),
-            has_alarm: !self.consensus.quota_alarms().is_empty(),
+            leads: self.parts.core.is_leader(),
+            has_alarm: !self.parts.quota.quota_alarms().is_empty(),
         }
     }
 
     /// Acts on a survey. Returns whether the store was compacted.
     async fn act(&mut self, now: Situation, survey: &Survey) -> Result<bool, Error> {
-        let (live, headroom) = (survey.live(), &self.consensus.room().headroom);
+        let (live, headroom) = (survey.live(), &self.parts.quota.room().headroom);
         self.live = live;
-        let uncovered = survey.freed_at(compactor::uncovered(&self.consensus, self.retention));
+        let uncovered =
+            survey.freed_at(compactor::uncovered(&self.parts.core, &self.parts.peers, self.retention));
         let kept = Kept { live, retained: now.used.saturating_sub(uncovered) };
         let compaction = match self.quota.remedy(now, kept) {
             Remedy::Free(bytes) => survey.revision_that_frees(bytes).map(|revision| (revision, bytes)),
@@ -157,7 +178,7 @@ impl Keeper {
                 None
             }
             Remedy::Raise => {
-                self.consensus.raise_for_quota().await;
+                self.parts.writes.raise_for_quota().await;
                 None
             }
         };
@@ -168,7 +189,7 @@ impl Keeper {
             return Ok(false);
         };
         let request = Request::anonymous(Command::Compact(Compact { revision, physical: false }));
-        match self.consensus.propose(request).await {
+        match self.parts.writes.propose(request).await {
             Ok(_) => self.log_compaction(revision, now.used, live),
             // A client, automatic compaction or another member came first.
             Err(Error::Refused(Refusal::Compacted)) => {}
@@ -189,13 +210,13 @@ impl Keeper {
 
     async fn disarm(&self) -> Result<(), Error> {
         // The state of a new or deposed leader may be old.
-        self.consensus.barrier().await?;
+        self.parts.reads.barrier().await?;
         let now = self.situation(0);
-        if !self.consensus.machine().is_settled() || self.quota.step(now, u64::MAX, false) != Step::Disarm {
+        if !self.parts.core.machine().is_settled() || self.quota.step(now, u64::MAX, false) != Step::Disarm {
             return Ok(());
         }
-        for alarm in self.consensus.quota_alarms() {
-            self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await?;
+        for alarm in self.parts.quota.quota_alarms() {
+            self.parts.writes.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await?;
             tracing::info!(
                 member = %alarm.member,
                 used = now.used,
@@ -208,8 +229,8 @@ impl Keeper {
 
 /// Surveys the history for work queues that would refuse a push. It is apart from the [`Keeper`], so that its pauses
 /// delay no compaction.
-async fn survey_for_clients(consensus: Consensus, quota: Quota) {
-    let (machine, headroom) = (consensus.machine(), &consensus.room().headroom);
+async fn survey_for_clients(parts: QuotaParts, quota: Quota) {
+    let (machine, headroom) = (parts.core.machine(), &parts.quota.room().headroom);
     let mut surveyed = None;
     loop {
         headroom.capacity_wanted.notified().await;
@@ -232,21 +253,21 @@ async fn survey_for_clients(consensus: Consensus, quota: Quota) {
 
 /// Keeps this member's files near the quota. The engine by itself gives back a file only when half of it is dead.
 /// Also notes for how long a standby stays full in spite of that.
-async fn defragment(consensus: Consensus, quota: Quota) {
-    let machine = consensus.machine();
+async fn defragment(parts: QuotaParts, quota: Quota) {
+    let machine = parts.core.machine();
     let sizes = || {
         let files = machine.engine().size_on_disk().ok()?;
         Some((files, files.saturating_sub(machine.figures().stored_bytes)))
     };
     // The part of the files that is not in use, and that the last defragmentation did not give back.
     let mut overhead = 0;
-    let (duty, mut retry) = (consensus.duty(Task::Defragmentation), None);
+    let (duty, mut retry) = (parts.core.duty(Task::Defragmentation), None);
     loop {
         if retry.is_none() {
             duty.rests(limits::QUOTA_CHECK_INTERVAL);
         }
         sleep(limits::QUOTA_CHECK_INTERVAL).await;
-        consensus.note_standby_excess();
+        parts.quota.note_standby_excess();
         if !machine.is_settled() || machine.figures().is_compacting() {
             continue;
         }
@@ -257,11 +278,11 @@ async fn defragment(consensus: Consensus, quota: Quota) {
             continue;
         }
         // Repeated attempts must not take the last space from the log.
-        if retry.is_some_and(|at| Instant::now() < at || consensus.free_space().is_short()) {
+        if retry.is_some_and(|at| Instant::now() < at || parts.free_space.is_short()) {
             continue;
         }
-        duty.begins_step(consensus.slowest_pass());
-        let done = consensus.defragment().await;
+        duty.begins_step(parts.core.slowest_pass());
+        let done = parts.state_keeper.defragment().await;
         duty.ended(&done, limits::QUOTA_CHECK_INTERVAL);
         retry = done.is_err().then(|| Instant::now() + limits::DUTY_RETRY);
         if let Err(error) = done {

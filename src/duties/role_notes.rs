@@ -12,13 +12,13 @@ use crate::mvcc::role::NO_SOURCE;
 impl Uploading {
     /// Returns the last timeline whose content the cluster has discarded.
     pub(super) fn discarded(&self) -> Option<Branch> {
-        let (cluster, timeline) = self.consensus.machine().conditions().succession.discarded?;
+        let (cluster, timeline) = self.core.machine().conditions().succession.discarded?;
         Some(Branch { cluster, timeline })
     }
 
     /// Returns the note of the present role; `None` below the floor.
     pub(super) async fn role_note(&self) -> Option<RoleNote> {
-        let (machine, branch) = (self.consensus.machine(), self.branch());
+        let (machine, branch) = (self.core.machine(), self.branch());
         machine.wait_idle().await;
         machine.with_state(|state| {
             let role = SavedRole {
@@ -48,7 +48,7 @@ impl Uploading {
     /// Takes the place of the clusters that had this folder before, if the source has their history: its former primary,
     /// and its former standbys.
     async fn inherit(&self, catalog: &mut Catalog, own: RoleNote) -> Result<(), PlaceError> {
-        let (cluster, succession) = (own.branch.cluster, self.consensus.machine().conditions().succession);
+        let (cluster, succession) = (own.branch.cluster, self.core.machine().conditions().succession);
         let source = Some(own.role.follows).filter(|id| *id != 0).or(succession.promotion.map(|it| it.from));
         let has_copy = catalog
             .backups

@@ -4,6 +4,7 @@
 //! It alone decides that a running member is damaged. A backup or a snapshot that meets damage only wakes it. The member
 //! goes on serving until a start can repair it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,13 +14,29 @@ use super::volume::Volume;
 use crate::env::run_blocking;
 use crate::limits;
 use crate::mvcc::State;
-use crate::raft::Consensus;
 use crate::raft::fitness::Cause;
 use crate::raft::snapshot::Scrubbed;
+use crate::raft::{Consensus, Core, Leadership, Repairer, Writes};
 use crate::supervisor::Task;
 
 /// File with the key at which an interrupted pass over the pages continues.
 const FILE: &str = "scrub";
+
+/// The parts that the scrub uses.
+#[derive(Clone)]
+pub(crate) struct ScrubParts {
+    core: Arc<Core>,
+    writes: Arc<Writes>,
+    leadership: Arc<Leadership>,
+    repairer: Arc<Repairer>,
+}
+
+impl From<&Consensus> for ScrubParts {
+    fn from(consensus: &Consensus) -> Self {
+        let Consensus { core, writes, leadership, repairer, .. } = consensus.clone();
+        Self { core, writes, leadership, repairer }
+    }
+}
 
 /// Why a round has ended early.
 #[derive(Debug)]
@@ -39,9 +56,9 @@ fn pause(took: Duration, is_damaged: bool) -> Duration {
 }
 
 /// Runs rounds until consensus ends, or until this member stops for a repair.
-pub(super) async fn run(consensus: Consensus, volume: Volume) {
-    let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
-    let (duty, mut took) = (consensus.duty(Task::Scrub), Duration::ZERO);
+pub(super) async fn run(parts: ScrubParts, volume: Volume) {
+    let (machine, metrics) = (parts.core.machine(), &parts.core.metrics().damage);
+    let (duty, mut took) = (parts.core.duty(Task::Scrub), Duration::ZERO);
     duty.rests(limits::SCRUB_PAUSE);
     // The metrics of an embedded member outlive the restart that has repaired it.
     metrics.damaged.set(machine.is_damaged().into());
@@ -52,18 +69,18 @@ pub(super) async fn run(consensus: Consensus, volume: Volume) {
         };
         duty.progressed();
         let (started, removed) = (Instant::now(), machine.with_state(State::physically_compacted));
-        match (Round { consensus: &consensus, volume: &volume, is_urgent }).run().await {
+        match (Round { parts: &parts, volume: &volume, is_urgent }).run().await {
             Ok(()) => {
                 metrics.scrub_rounds.inc();
-                note_sound(&consensus);
+                note_sound(&parts);
             }
             Err(Finding::Snapshot(reason)) => {
-                note_sound(&consensus);
+                note_sound(&parts);
                 metrics.found.inc();
-                drop(consensus.tell(&format!("the snapshot is damaged, and is made anew: {reason}")));
+                drop(parts.writes.tell(&format!("the snapshot is damaged, and is made anew: {reason}")));
             }
             Err(Finding::State(reason)) => {
-                if report_and_repair(&consensus, &reason, removed).await {
+                if report_and_repair(&parts, &reason, removed).await {
                     return;
                 }
             }
@@ -80,18 +97,18 @@ pub(super) async fn run(consensus: Consensus, volume: Volume) {
     }
 }
 
-fn note_sound(consensus: &Consensus) {
-    consensus.metrics().damage.damaged.set(0);
-    if consensus.machine().set_damaged(false) {
+fn note_sound(parts: &ScrubParts) {
+    parts.core.metrics().damage.damaged.set(0);
+    if parts.core.machine().set_damaged(false) {
         tracing::info!("the state is sound again");
-        drop(consensus.tell("the state is sound again"));
+        drop(parts.writes.tell("the state is sound again"));
     }
 }
 
 /// Reports damage once, and stops this member if its next start can repair it. Returns whether it stops.
 /// `removed` is the revision up to which compaction had removed records when the round began.
-async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) -> bool {
-    let (machine, metrics) = (consensus.machine(), &consensus.metrics().damage);
+async fn report_and_repair(parts: &ScrubParts, reason: &str, removed: i64) -> bool {
+    let (machine, metrics) = (parts.core.machine(), &parts.core.metrics().damage);
     if !machine.set_damaged(true) {
         metrics.found.inc();
         metrics.damaged.set(1);
@@ -100,18 +117,18 @@ async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) ->
             "the state is damaged; this member restarts for a repair when there is a sound copy. Without another \
              member, see `setstone snapshot save --salvage`"
         );
-        let stored = consensus.tell(&format!("the state is damaged: {reason}"));
+        let stored = parts.writes.tell(&format!("the state is damaged: {reason}"));
         // A stop would lose the event.
         let _ = tokio::time::timeout(limits::REQUEST_TIMEOUT, stored).await;
     }
     // Compaction may remove the damaged records, or has just done so.
     let is_compacting = removed < machine.with_state(State::compacted) && !machine.is_compaction_stuck();
-    let has_source = !is_compacting && consensus.has_sound_source().await;
-    let repairs = has_source && consensus.take_repair_turn(limits::REQUEST_TIMEOUT).await;
+    let has_source = !is_compacting && parts.repairer.has_sound_source().await;
+    let repairs = has_source && parts.repairer.take_repair_turn(limits::REQUEST_TIMEOUT).await;
     // The stop of a failed member is too hurried for a hand-over. And a leader that cannot send its snapshot gets no
     // turn while the member that needs it is away.
-    if repairs || has_source && consensus.snapshots().is_damaged() {
-        consensus.step_down(Cause::DamagedState, None).await;
+    if repairs || has_source && parts.core.snapshots().is_damaged() {
+        parts.leadership.step_down(Cause::DamagedState, None).await;
     }
     if repairs {
         tracing::warn!("stopping for a repair of the damaged state");
@@ -122,7 +139,7 @@ async fn report_and_repair(consensus: &Consensus, reason: &str, removed: i64) ->
 
 /// One pass over the pages, the digest of the content, and the snapshot.
 struct Round<'a> {
-    consensus: &'a Consensus,
+    parts: &'a ScrubParts,
     volume: &'a Volume,
     /// Whether it reads as fast as it can.
     is_urgent: bool,
@@ -146,7 +163,7 @@ impl Round<'_> {
                 let _ = self.volume.save(FILE, &from).await;
                 (is_saved, since) = (true, Instant::now());
             }
-            let machine = self.consensus.machine().clone();
+            let machine = self.parts.core.machine().clone();
             let step = self.blocking(move || machine.verify_pages(&from)).await?;
             next = step.map_err(|error| {
                 let finding = if error.is_damaged_page() { Finding::State } else { Finding::Unknown };
@@ -162,7 +179,7 @@ impl Round<'_> {
 
     async fn digest(&mut self) -> Result<(), Finding> {
         loop {
-            let machine = self.consensus.machine().clone();
+            let machine = self.parts.core.machine().clone();
             let step = self.blocking(move || machine.verify_step()).await?;
             let step = step.map_err(|error| Finding::State(error.to_string()))?;
             if step.is_complete {
@@ -178,8 +195,8 @@ impl Round<'_> {
 
     async fn snapshot(&mut self) -> Result<(), Finding> {
         let mut scrubbed = Scrubbed::default();
-        while !self.consensus.snapshots().is_damaged() {
-            let store = self.consensus.snapshots().clone();
+        while !self.parts.core.snapshots().is_damaged() {
+            let store = self.parts.core.snapshots().clone();
             let more;
             let step = move || (store.scrub_step(&mut scrubbed, limits::SCRUB_STEP_BYTES), scrubbed);
             (more, scrubbed) = self.blocking(step).await?;
@@ -195,18 +212,18 @@ impl Round<'_> {
         &self,
         job: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Finding> {
-        let done = run_blocking(&**self.consensus.snapshots().tasks(), job).await;
+        let done = run_blocking(&**self.parts.core.snapshots().tasks(), job).await;
         done.map_err(|error| Finding::Unknown(error.to_string()))
     }
 
     /// Waits as long as `bytes` take at the scrub's rate.
     async fn rest(&mut self, bytes: u64) {
-        self.consensus.duty(Task::Scrub).progressed();
+        self.parts.core.duty(Task::Scrub).progressed();
         if self.is_urgent {
             return;
         }
         let time = Duration::from_micros(bytes.saturating_mul(1_000_000) / limits::SCRUB_BYTES_PER_SECOND);
-        let machine = self.consensus.machine();
+        let machine = self.parts.core.machine();
         if tokio::time::timeout(time, machine.wait_suspected()).await.is_ok() {
             // The damage may lie behind this round, so another one follows it.
             machine.suspect_damage();

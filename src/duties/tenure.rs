@@ -83,11 +83,11 @@ pub(super) enum Restore {
 
 /// Does a leader's part whenever this member leads, until consensus ends.
 pub(super) async fn run(member: Uploading) {
-    let (consensus, mut last_term) = (&member.consensus, None);
-    let duty = consensus.duty(Task::Tenure);
+    let mut last_term = None;
+    let duty = member.core.duty(Task::Tenure);
     loop {
         duty.rests(limits::AUDIT_INTERVAL);
-        let (leader, term) = consensus.leader_and_term();
+        let (leader, term) = member.core.leader_and_term();
         if member.leads(term) {
             let (began, start) = (Instant::now(), OnceLock::new());
             Tenure {
@@ -107,15 +107,15 @@ pub(super) async fn run(member: Uploading) {
             *member.progress.uploaded.lock() = None;
             member.progress.unbased.end_if(|_| true);
             member.progress.unbased.end_renewal(Instant::now());
-            consensus.metrics().changes.lag.set(0);
-            consensus.metrics().changes.unusable.set(0);
+            member.core.metrics().changes.lag.set(0);
+            member.core.metrics().changes.unusable.set(0);
             continue;
         }
         tokio::select! {
             // A quarantine may end.
-            () = sleep(limits::PIECE_INTERVAL), if leader == Some(consensus.id()) => {}
+            () = sleep(limits::PIECE_INTERVAL), if leader == Some(member.core.id()) => {}
             () = sleep(limits::AUDIT_INTERVAL) => {}
-            is_running = consensus.wait_for_leader_change(leader) => if !is_running { return },
+            is_running = member.core.wait_for_leader_change(leader) => if !is_running { return },
         }
     }
 }
@@ -159,7 +159,7 @@ impl Tenure<'_> {
 
     /// Notes each change of the role in the folder at once, so that no seed opens a demoted cluster.
     async fn note_roles(&self) {
-        let mut role = self.member.consensus.machine().watch_role();
+        let mut role = self.member.core.machine().watch_role();
         while role.changed().await.is_ok() {
             if let Some(note) = self.member.role_note().await {
                 // After a failure, the next inspection writes the note, or reports that it cannot.
@@ -182,10 +182,10 @@ impl Tenure<'_> {
 
     /// Finds the end of this history in the folder, and begins a timeline.
     async fn take_over(&self) -> Result<(Branch, Found), Failure> {
-        let (member, machine) = (self.member, self.member.consensus.machine());
+        let (member, machine) = (self.member, self.member.core.machine());
         let refused_since = self.standing.lock().refused_since.take();
         member.folder.check_keys().await?;
-        member.consensus.barrier().await?;
+        member.reads.barrier().await?;
         // Clients may have written already. Those changes are not the parent's, which may have gone on elsewhere.
         let first = machine.revision_at_start_of(self.term).filter(|_| self.is_first_of_term);
         let start = *self.start.get_or_init(|| first.unwrap_or(machine.figures().revision));
@@ -207,7 +207,7 @@ impl Tenure<'_> {
         let next =
             Timeline { cluster, id, parent: parent.timeline, term, start: start.min(fork), fork, users };
         member
-            .consensus
+            .writes
             .propose(Request::anonymous(Command::Cluster(ClusterCommand::BeginTimeline(next))))
             .await?;
         if member.branch() != Branch::of(&next) {
@@ -225,11 +225,11 @@ impl Tenure<'_> {
     }
 
     fn is_over(&self) -> bool {
-        let (leader, term) = self.member.consensus.leader_and_term();
+        let (leader, term) = self.member.core.leader_and_term();
         if self.member.progress.own.lock().is_none() {
             return !self.member.leads(self.term);
         }
-        let leads_again = leader == Some(self.member.consensus.id()) && term != self.term;
+        let leads_again = leader == Some(self.member.core.id()) && term != self.term;
         let needs_timeline = leads_again || self.member.leads(self.term) && self.has_other_keys();
         !self.member.uploads() || needs_timeline && !self.member.progress.is_stopping.load(Ordering::Relaxed)
     }
@@ -242,9 +242,9 @@ impl Tenure<'_> {
 
     /// Keeps the metrics and the uploaded revision current, until the tenure is over.
     async fn measure(&self) {
-        let consensus = &self.member.consensus;
+        let member = self.member;
         while !self.is_over() {
-            let (leader, metrics) = (consensus.leader(), &consensus.metrics().changes);
+            let (leader, metrics) = (member.core.leader(), &member.core.metrics().changes);
             let (leads, unusable) = (self.member.leads(self.term), self.unusable_for());
             metrics.unusable.set(i64::from(leads && unusable.is_some()));
             let has_lag = leads && self.member.world.keeping.changes;
@@ -252,7 +252,7 @@ impl Tenure<'_> {
             metrics.lag.set(if has_lag { self.lag(unusable).as_secs() as i64 } else { 0 });
             tokio::select! {
                 () = sleep(limits::PIECE_INTERVAL) => {}
-                true = consensus.wait_for_leader_change(leader) => {}
+                true = member.core.wait_for_leader_change(leader) => {}
             }
         }
     }
@@ -304,7 +304,7 @@ impl Tenure<'_> {
                 let (waiting, stuck) = (self.waiting_for(), self.why_stuck());
                 if let Some((after, failure)) = stuck.as_ref().filter(|_| !was_stuck) {
                     tracing::warn!(failure, after, "changes are not uploaded; trying again");
-                    member.consensus.metrics().backup_failures.inc();
+                    member.core.metrics().backup_failures.inc();
                 }
                 let has_caught_up = !member.world.keeping.changes
                     || waiting < limits::PIECE_LATE && member.progress.unbased.get().is_none();

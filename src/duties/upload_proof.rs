@@ -40,7 +40,7 @@ impl Uploading {
             } else if proven_term == Some(term) {
                 // That leader reports its own failures.
                 duty.rests(INTERVAL);
-            } else if !self.consensus.is_leader() && Instant::now() >= next_list {
+            } else if !self.core.is_leader() && Instant::now() >= next_list {
                 next_list = Instant::now() + limits::UPLOAD_PROOF_RETRY;
                 match self.find_part_of(term).await {
                     Ok(()) => {
@@ -55,9 +55,9 @@ impl Uploading {
 
     /// Returns the term of the leader; `None` if there is none, or if this member's state is too old to judge it.
     fn led_term(&self) -> Option<u64> {
-        let (consensus, (_, term)) = (&self.consensus, self.consensus.leader_and_term());
-        let is_current = consensus.machine().applied()?.leader_id.term == term;
-        (is_current && consensus.leader_is_alive() && !consensus.is_quarantined()).then_some(term)
+        let (_, term) = self.core.leader_and_term();
+        let is_current = self.core.machine().applied()?.leader_id.term == term;
+        (is_current && self.peers.leader_is_alive() && !self.core.is_quarantined()).then_some(term)
     }
 
     /// Returns the age of the oldest change in the backlog.

@@ -25,7 +25,7 @@ use crate::mvcc::State;
 use crate::mvcc::cluster::ClusterEvent;
 use crate::mvcc::conditions::{ConditionChange, Failing, Uploads};
 use crate::mvcc::timeline::Timeline;
-use crate::raft::Consensus;
+use crate::raft::{Backups, Core, Leadership, Peers, Reads, Writes};
 use crate::supervisor::{Duty, ShortDuty, Task};
 
 /// The world of the uploads.
@@ -127,20 +127,20 @@ pub(super) struct Progress {
 }
 
 /// Returns whether a failure has not ended that this member has reported, or one that has left.
-pub(super) fn has_reported(consensus: &Consensus, uploads: Uploads) -> bool {
-    consensus.machine().conditions().failures.get(&uploads).is_some_and(|failing| {
-        answers_for(consensus.id(), &consensus.membership().unwrap_or_default(), &failing.member)
+pub(super) fn has_reported(core: &Core, uploads: Uploads) -> bool {
+    core.machine().conditions().failures.get(&uploads).is_some_and(|failing| {
+        answers_for(core.id(), &core.membership().unwrap_or_default(), &failing.member)
     })
 }
 
 /// Ends the failures that were reported before backups were switched off. No upload would end them.
-pub(super) fn end_reports(consensus: &Consensus) {
-    let member = consensus.clone();
-    consensus.ticker().add(ShortDuty::OldReports, limits::ORPHANED_FAILURE_INTERVAL, async move |rounds| {
+pub(super) fn end_reports(core: &Arc<Core>, reads: &Arc<Reads>, writes: &Arc<Writes>) {
+    let (member, reads, writes) = (core.clone(), reads.clone(), writes.clone());
+    core.ticker().add(ShortDuty::OldReports, limits::ORPHANED_FAILURE_INTERVAL, async move |rounds| {
         let is_due = || Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads));
         loop {
-            if is_due() && member.barrier().await.is_ok() && is_due() {
-                member.change_condition(ConditionChange::BackupsOff, true).await;
+            if is_due() && reads.barrier().await.is_ok() && is_due() {
+                writes.change_condition(ConditionChange::BackupsOff, true).await;
             }
             if is_due() { sleep(limits::EVENT_RETRY).await } else { rounds.wait().await }
         }
@@ -150,7 +150,12 @@ pub(super) fn end_reports(consensus: &Consensus) {
 /// A member that uploads.
 #[derive(Clone)]
 pub(crate) struct Uploading {
-    pub(super) consensus: Consensus,
+    pub(super) core: Arc<Core>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) reads: Arc<Reads>,
+    pub(super) writes: Arc<Writes>,
+    pub(super) backups: Arc<Backups>,
+    pub(super) leadership: Arc<Leadership>,
     pub(super) world: Surroundings,
     pub(super) folder: Folder,
     pub(super) progress: Arc<Progress>,
@@ -162,24 +167,19 @@ impl Uploading {
     }
 
     pub(super) fn timeline(&self) -> Option<Timeline> {
-        self.consensus
-            .machine()
-            .figures()
-            .timeline
-            .filter(|timeline| timeline.cluster == self.consensus.mine().cluster)
+        self.core.machine().figures().timeline.filter(|timeline| timeline.cluster == self.core.mine().cluster)
     }
 
     /// Returns the branch to which the state belongs.
     pub(super) fn branch(&self) -> Branch {
         Branch {
-            cluster: self.consensus.mine().cluster,
+            cluster: self.core.mine().cluster,
             timeline: self.timeline().map_or(0, |timeline| timeline.id),
         }
     }
 
     pub(super) fn leads(&self, term: u64) -> bool {
-        self.consensus.leader_and_term() == (Some(self.consensus.id()), term)
-            && !self.consensus.is_quarantined()
+        self.core.leader_and_term() == (Some(self.core.id()), term) && !self.core.is_quarantined()
     }
 
     /// Returns whether this process uploads the changes. A former leader does until its successor has begun a timeline:
@@ -188,23 +188,21 @@ impl Uploading {
         match *self.progress.own.lock() {
             None => false,
             Some(_) if self.lacks_key() => false,
-            Some(own) => {
-                own == self.branch() && self.discarded() != Some(own) && !self.consensus.is_quarantined()
-            }
+            Some(own) => own == self.branch() && self.discarded() != Some(own) && !self.core.is_quarantined(),
         }
     }
 
     /// Returns whether there is, or was, a leader which has not taken over the uploads yet.
     pub(super) fn awaits_leader(&self) -> bool {
-        let (leader, term) = self.consensus.leader_and_term();
-        if self.uploads() && (leader == Some(self.consensus.id()) || !self.consensus.leader_is_alive()) {
+        let (leader, term) = self.core.leader_and_term();
+        if self.uploads() && (leader == Some(self.core.id()) || !self.peers.leader_is_alive()) {
             return false;
         }
         // Between two leaders, the last one may have acknowledged writes without having begun to upload.
-        let applied = self.consensus.machine().applied().map_or(0, |id| id.leader_id.term);
-        let newest = if self.consensus.leader_is_alive() { term } else { applied };
+        let applied = self.core.machine().applied().map_or(0, |id| id.leader_id.term);
+        let newest = if self.peers.leader_is_alive() { term } else { applied };
         self.timeline().is_none_or(|timeline| timeline.term < newest)
-            || leader == Some(self.consensus.id()) && self.consensus.leader_is_alive()
+            || leader == Some(self.core.id()) && self.peers.leader_is_alive()
     }
 
     /// Notes that the member stops. It then keeps its timeline if it leads again, because a new one needs a majority.
@@ -214,7 +212,7 @@ impl Uploading {
 
     /// Adds the present state to the backlog.
     pub(super) async fn look(&self) {
-        let machine = self.consensus.machine();
+        let machine = self.core.machine();
         machine.wait_idle().await;
         machine.with_state(|state| self.progress.backlog.lock().look(state, Instant::now(), self.now()));
         self.progress.looked.notify_one();
@@ -222,8 +220,8 @@ impl Uploading {
 
     /// Looks at the state and at the uploads of its changes, until consensus ends.
     pub(super) async fn keep_looking(self) {
-        self.consensus.floor_reached().await;
-        let duty = self.consensus.duty(Task::FolderWatch);
+        self.core.floor_reached().await;
+        let duty = self.core.duty(Task::FolderWatch);
         // A slow list must delay no look, and a look waits while a large snapshot is installed.
         futures::future::join(self.look_each_second(), self.prove_uploads(&duty)).await;
     }
@@ -231,10 +229,10 @@ impl Uploading {
     async fn look_each_second(&self) {
         loop {
             // A member that is cut off does not learn when changes are made.
-            if self.consensus.leader_is_alive() || self.uploads() {
+            if self.peers.leader_is_alive() || self.uploads() {
                 self.look().await;
             }
-            if !(self.uploads() || self.consensus.is_leader()) && self.failure(Uploads::Changes).is_none() {
+            if !(self.uploads() || self.core.is_leader()) && self.failure(Uploads::Changes).is_none() {
                 self.progress.backlog.lock().forget_old(Instant::now());
             }
             sleep(limits::PIECE_INTERVAL).await;
@@ -245,7 +243,7 @@ impl Uploading {
     /// majority until it has taken over.
     pub(crate) async fn finish(&self) {
         let Progress { backlog, unbased, .. } = &*self.progress;
-        if !self.world.keeping.changes || !self.consensus.is_at_floor() {
+        if !self.world.keeping.changes || !self.core.is_at_floor() {
             return;
         }
         let mut last = None;
@@ -273,7 +271,7 @@ impl Uploading {
     /// if this member must upload nothing.
     pub(super) async fn introduce(&self, catalog: &mut Catalog) -> Result<(), PlaceError> {
         self.check_form(catalog).await?;
-        let (machine, cluster) = (self.consensus.machine(), self.consensus.mine().cluster);
+        let (machine, cluster) = (self.core.machine(), self.core.mine().cluster);
         machine.wait_idle().await;
         let seed = ClusterId(machine.with_state(State::restored));
         for parent in self.world.supersedes.iter().copied().chain([seed]) {
@@ -314,12 +312,12 @@ impl Uploading {
     /// Logs a warning, and adds it to the events.
     pub(super) fn warn(&self, text: &str) {
         tracing::warn!("{text}");
-        drop(self.consensus.tell(text));
+        drop(self.writes.tell(text));
     }
 
     /// Returns a failure that has not ended, and its age.
     pub(super) fn failure(&self, uploads: Uploads) -> Option<(Failing, Duration)> {
-        let failing = self.consensus.machine().conditions().failures.remove(&uploads)?;
+        let failing = self.core.machine().conditions().failures.remove(&uploads)?;
         let age = Duration::from_millis(self.now().abs_diff(failing.since));
         Some((failing, age))
     }
@@ -327,7 +325,7 @@ impl Uploading {
     /// Returns whether the cluster knows of a failure of these kinds. That is a problem already, so the row then shows its
     /// reason and is not late.
     pub(super) fn mirror_failure(&self, kinds: &[Uploads], duty: &Duty, next_in: Duration) -> bool {
-        let failures = self.consensus.machine().conditions().failures;
+        let failures = self.core.machine().conditions().failures;
         let Some(failing) = kinds.iter().find_map(|kind| failures.get(kind)) else { return false };
         duty.rests(next_in);
         duty.failed(&failing.reason);
@@ -339,7 +337,7 @@ impl Uploading {
         match failure {
             Some(reason) => self.report_failure(uploads, None, reason).await,
             None if self.failure(uploads).is_none() => {}
-            None => self.consensus.change_condition(ConditionChange::Works(uploads), true).await,
+            None => self.writes.change_condition(ConditionChange::Works(uploads), true).await,
         }
     }
 
@@ -347,11 +345,11 @@ impl Uploading {
     pub(super) async fn report_failure(&self, uploads: Uploads, after: Option<i64>, reason: &str) {
         let (known, reported) = (self.failure(uploads).map(|(known, _)| known), self.now());
         let since = known.as_ref().filter(|known| known.after == after).map_or(reported, |known| known.since);
-        let (member, reason) = (ClusterEvent::cut(&self.consensus.own_name()), ClusterEvent::cut(reason));
+        let (member, reason) = (ClusterEvent::cut(&self.core.own_name()), ClusterEvent::cut(reason));
         let failing = Failing { member, since, reported, after, reason };
         let step = failures::step(known.as_ref(), &failing);
         if step != Step::Skip {
-            self.consensus
+            self.writes
                 .change_condition(ConditionChange::Fails(uploads, failing), step == Step::Announce)
                 .await;
         }

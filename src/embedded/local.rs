@@ -146,7 +146,7 @@ impl Local {
         if check::range(range).is_err() || self.refusing.is_cancelled() || !self.starting.is_over() {
             return None;
         }
-        let value = consensus.get_cached(range, consistency == Consistency::Linearizable)?;
+        let value = consensus.reads.get_cached(range, consistency == Consistency::Linearizable)?;
         let Origin { cluster, member, term } = self.store.origin();
         Some(Answer { header: Header { cluster, member, revision: value.revision, term }, value })
     }

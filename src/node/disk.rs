@@ -464,10 +464,10 @@ impl LocalDisk {
 
 /// Keeps the level on disk up to date while consensus runs, so that no program version that is too old for
 /// the cluster can start on the disk.
-pub(super) async fn keep_level(disk: Arc<LocalDisk>, consensus: raft::Consensus) {
+pub(super) async fn keep_level(disk: Arc<LocalDisk>, core: Arc<raft::Core>) {
     loop {
-        let stored = disk.store_level(consensus.level());
-        consensus.duty(Task::LevelFile).ended(&stored, LEVEL_INTERVAL);
+        let stored = disk.store_level(core.level());
+        core.duty(Task::LevelFile).ended(&stored, LEVEL_INTERVAL);
         if let Err(error) = stored {
             tracing::warn!(%error, "cannot store the cluster's level; trying again");
         }
@@ -513,17 +513,17 @@ impl Local for LocalDisk {
         let now = inner.opened.as_ref().map_or(inner.at_boot, |opened| held(opened));
         let consensus = self.consensus.consensus();
         let membership = match consensus {
-            Some(consensus) => consensus.membership(),
+            Some(consensus) => consensus.core.membership(),
             None => inner.recovered.membership.clone(),
         };
         let mut disk = Disk::from_identity(identity, inner.boot, now, membership);
         disk.at_boot = inner.at_boot;
         disk.marks = match consensus {
-            Some(consensus) => consensus.known_marks_and(&inner.recovered.marks),
+            Some(consensus) => consensus.members.known_marks_and(&inner.recovered.marks),
             None => inner.recovered.marks.clone(),
         };
         if let Some(consensus) = consensus {
-            let boots = consensus.boots().seen().into_iter();
+            let boots = consensus.peers.boots().seen().into_iter();
             disk.seen = boots.map(|(id, (number, random))| (id, Boot { number, random })).collect();
         }
         // If nothing could be opened, the identity alone decides what the disk is.
@@ -534,12 +534,12 @@ impl Local for LocalDisk {
     }
 
     fn consensus(&self) -> Option<ConsensusView> {
-        let position = self.consensus.consensus()?.position();
+        let position = self.consensus.consensus()?.reads.position();
         Some(ConsensusView {
             leader: position.leader,
             term: position.term,
             applied_index: position.applied_index,
-            removed: self.consensus.consensus()?.removed(),
+            removed: self.consensus.consensus()?.core.removed(),
             desired: None,
         })
     }

@@ -12,8 +12,8 @@ use super::Instance;
 use super::health::Health;
 use crate::error::StartError;
 use crate::limits;
+use crate::raft::Gate;
 use crate::raft::service::Departure;
-use crate::raft::{Consensus, Gate};
 use crate::watch::Hub;
 
 /// The parts of an instance that a drain concerns.
@@ -56,7 +56,7 @@ impl Drain {
             && led.elapsed() < limits::LEADERLESS_AT_STOP
         {
             looks.tick().await;
-            if self.gate.consensus().is_none_or(Consensus::leader_has_quorum) {
+            if self.gate.consensus().is_none_or(|consensus| consensus.peers.leader_has_quorum()) {
                 led = Instant::now();
             }
         }
@@ -73,7 +73,8 @@ impl Drain {
             sleep(self.delay.min(limits::DEPARTURE_DELAY)).await;
             self.refuse();
         }
-        let step = self.gate.consensus().map_or(Duration::ZERO, |consensus| consensus.times().election_step);
+        let step =
+            self.gate.consensus().map_or(Duration::ZERO, |consensus| consensus.peers.times().election_step);
         timeout(limits::DEPARTURE_CALLS.max(step * limits::DEPARTURE_STEPS), self.finish_requests())
             .await
             .ok();

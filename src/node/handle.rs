@@ -108,7 +108,7 @@ impl Node {
     #[cfg(any(test, feature = "simulation"))]
     pub(crate) fn state(&self) -> std::sync::Weak<dyn std::any::Any + Send + Sync> {
         let instance = self.life.instance();
-        let machine = instance.gate.consensus().map(|consensus| Arc::downgrade(consensus.machine()));
+        let machine = instance.gate.consensus().map(|consensus| Arc::downgrade(consensus.core.machine()));
         machine.unwrap_or_default()
     }
 
@@ -142,7 +142,7 @@ impl Node {
     #[cfg(feature = "cli")]
     #[doc(hidden)]
     pub fn needs_repair(&self) -> bool {
-        self.life.instance().gate.consensus().is_some_and(|consensus| consensus.machine().is_lost())
+        self.life.instance().gate.consensus().is_some_and(|consensus| consensus.core.machine().is_lost())
     }
 
     /// Stops the member in order: it ends its single tasks and frees their places, becomes unready, drains, hands over

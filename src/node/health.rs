@@ -28,8 +28,8 @@ use crate::identity::{Membership, NodeId, Ordinal};
 use crate::limits;
 use crate::membership::probes::ready::{self, Look};
 use crate::membership::{Local as _, Readiness, Size, StartState, Step, Survey, readiness, survival};
+use crate::raft::Gate;
 use crate::raft::fitness::{KnownLeader, Observed, Reason, judge};
-use crate::raft::{Consensus, Gate};
 use crate::status::{self, Location, MemberStatus};
 use crate::storage::Log;
 use crate::supervisor::Supervisor;
@@ -163,7 +163,7 @@ impl Health {
         // A member that does not serve may have an old membership.
         let is_serving = *self.serving.borrow();
         let size = if is_serving { self.size.borrow().clone() } else { Size::default() };
-        let cluster = self.gate.consensus().filter(|_| is_serving).map(|it| it.machine().cluster());
+        let cluster = self.gate.consensus().filter(|_| is_serving).map(|it| it.core.machine().cluster());
         let added = cluster.iter().flat_map(|cluster| cluster.added()).map(|(ordinal, _)| ordinal).collect();
         let well = self.survey.borrow().well.clone();
         self.arrivals.lock().note(&size.desired, &added, &membership.ids(), &well, Instant::now());
@@ -182,7 +182,7 @@ impl Health {
 
     /// Returns what the cluster survives; `None` before the first survey.
     pub(super) fn survival(&self) -> Option<status::Survival> {
-        let membership = self.gate.consensus()?.membership()?;
+        let membership = self.gate.consensus()?.core.membership()?;
         let survey = self.survey.borrow();
         (!survey.locations.is_empty()).then(|| survival(&membership, &survey))
     }
@@ -199,7 +199,7 @@ impl Health {
     /// Returns the time for which the lack of a leader may still be a hand-over.
     pub(super) fn hand_over_left(&self) -> Duration {
         let started = self.gate.consensus().filter(|_| self.gate.is_caught_up());
-        let step = started.map_or(Duration::ZERO, |consensus| consensus.times().election_step);
+        let step = started.map_or(Duration::ZERO, |consensus| consensus.peers.times().election_step);
         (step * limits::HAND_OVER_STEPS).min(limits::HANDOVER_TIMEOUT).saturating_sub(self.leaderless_for())
     }
 
@@ -275,12 +275,12 @@ impl Health {
                 Ok(()) = faults.changed() => {}
                 () = cancel.cancelled() => return,
             }
-            leader = self.gate.consensus().and_then(crate::raft::Consensus::leader);
+            leader = self.gate.consensus().and_then(|consensus| consensus.core.leader());
             self.evaluate();
             self.warn_without_leader(&mut warnings);
             let wanted = self.inner.lock().read_index.is_none();
             if let (true, Some(consensus)) = (wanted, self.gate.consensus())
-                && let Ok(index) = consensus.read_index().await
+                && let Ok(index) = consensus.reads.read_index().await
             {
                 self.inner.lock().read_index = Some(index);
                 self.evaluate();
@@ -290,7 +290,7 @@ impl Health {
 
     async fn leader_changed(&self, leader: Option<NodeId>) {
         let changed = match self.gate.consensus() {
-            Some(consensus) => consensus.wait_for_leader_change(leader).await,
+            Some(consensus) => consensus.core.wait_for_leader_change(leader).await,
             None => false,
         };
         if !changed {
@@ -306,7 +306,7 @@ impl Health {
             waits_for_space: self.disk.reserve().waited().is_some(),
             ..Observed::default()
         };
-        self.gate.consensus().map_or_else(before_consensus, Consensus::observe)
+        self.gate.consensus().map_or_else(before_consensus, |consensus| consensus.leadership.observe())
     }
 
     /// Joins the verdict on the member with the rules for its pod, and notifies subscribers of a change.
@@ -333,7 +333,7 @@ impl Health {
     fn gather(&self, start: &StartState, leader_known: bool) -> Look {
         let mut inner = self.inner.lock();
         let consensus = self.gate.consensus();
-        let position = consensus.map_or_default(Consensus::position);
+        let position = consensus.map_or_default(|consensus| consensus.reads.position());
         if leader_known {
             inner.leaderless_since = None;
         }
@@ -342,7 +342,7 @@ impl Health {
         } else {
             inner.leaderless_since.get_or_insert_with(Instant::now).elapsed()
         };
-        let membership = consensus.and_then(crate::raft::Consensus::membership).unwrap_or_default();
+        let membership = consensus.and_then(|consensus| consensus.core.membership()).unwrap_or_default();
         let older = |id: &NodeId| {
             id.ordinal() == position.member.ordinal() && id.incarnation() < position.member.incarnation()
         };
@@ -363,7 +363,7 @@ impl Health {
             // Below the floor, the entry that raises the level is still to come.
             read_index: inner
                 .read_index
-                .filter(|_| consensus.is_some_and(crate::raft::Consensus::is_at_floor)),
+                .filter(|_| consensus.is_some_and(|consensus| consensus.core.is_at_floor())),
             retired: start.outside,
             needed: start.needed.clone(),
         }

@@ -16,7 +16,7 @@ pub(super) struct Leader(pub(super) Gate);
 impl Leader {
     fn seen(&self) -> Option<(&Consensus, MembersSeen)> {
         let consensus = self.0.consensus()?;
-        Some((consensus, consensus.members_seen()?))
+        Some((consensus, consensus.members.members_seen()?))
     }
 
     /// Returns whether this member leads the membership of the first bootstrap, which precedes the first term.
@@ -31,7 +31,7 @@ impl Leader {
     fn commit(&self, command: ClusterCommand) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let Some(consensus) = self.0.consensus() else { return Err("consensus is not running".into()) };
-            let committed = consensus.propose(Request::anonymous(Command::Cluster(command))).await;
+            let committed = consensus.writes.propose(Request::anonymous(Command::Cluster(command))).await;
             committed.map(drop).map_err(|error| error.to_string())
         })
     }
@@ -40,10 +40,14 @@ impl Leader {
         let Some(consensus) = self.0.consensus() else { return Err(AdmitRefusal::NotLeader) };
         let not_committed = |reason: String| AdmitRefusal::NotCommitted(reason);
         let Applicant { nonce, ordinal, member, reads, .. } = applicant;
-        let _level =
-            consensus.admitting(reads).await.map_err(|error| AdmitRefusal::TooOld(error.to_string()))?;
+        let _level = consensus
+            .members
+            .admitting(reads)
+            .await
+            .map_err(|error| AdmitRefusal::TooOld(error.to_string()))?;
         let command = Command::Cluster(ClusterCommand::Admit { ordinal, nonce });
         let (reply, _) = consensus
+            .writes
             .propose(Request::anonymous(command))
             .await
             .map_err(|error| not_committed(error.to_string()))?;
@@ -54,6 +58,7 @@ impl Leader {
         // admission fail. One that is added later makes the change below fail.
         let (consensus, seen) = self.seen().ok_or(AdmitRefusal::NotLeader)?;
         consensus
+            .members
             .add_learner(id, peer_node(member), &seen)
             .await
             .map_err(|error| not_committed(error.to_string()))?;
@@ -65,9 +70,9 @@ impl Lead for Leader {
     fn leading(&self) -> Option<Leading> {
         let (consensus, seen) = self.seen()?;
         let MembersSeen { configs, members, committed, answering, caught_up, .. } = seen;
-        let (admissions, by_hand) = (consensus.admissions(), consensus.by_hand());
-        let described = consensus.membership().unwrap_or_default().members;
-        let id = consensus.mine().node;
+        let (admissions, by_hand) = (consensus.members.admissions(), consensus.members.by_hand());
+        let described = consensus.core.membership().unwrap_or_default().members;
+        let id = consensus.core.mine().node;
         Some(Leading {
             id,
             configs,
@@ -102,8 +107,11 @@ impl Lead for Leader {
         Box::pin(async move {
             let Some(consensus) = self.0.consensus() else { return Err("consensus is not running".into()) };
             let command = Command::Cluster(ClusterCommand::Add(adding));
-            let (reply, _) =
-                consensus.propose(Request::anonymous(command)).await.map_err(|error| error.to_string())?;
+            let (reply, _) = consensus
+                .writes
+                .propose(Request::anonymous(command))
+                .await
+                .map_err(|error| error.to_string())?;
             match reply.outcome {
                 Outcome::Admitted(id) => Ok(id),
                 other => Err(format!("unexpected outcome of adding a member: {other:?}")),
@@ -115,13 +123,13 @@ impl Lead for Leader {
         Box::pin(async move {
             let Some((consensus, seen)) = self.seen() else { return Err("this member does not lead".into()) };
             let changed = match change {
-                Change::Voters(voters) => consensus.set_voters(voters, &seen).await,
-                Change::Demote(voters) => consensus.demote_others(voters, &seen).await,
-                Change::Remove(ids) => consensus.remove_learners(ids, &seen).await,
+                Change::Voters(voters) => consensus.members.set_voters(voters, &seen).await,
+                Change::Demote(voters) => consensus.members.demote_others(voters, &seen).await,
+                Change::Remove(ids) => consensus.members.remove_learners(ids, &seen).await,
                 Change::HandOver(to) => {
-                    consensus.step_down(Cause::Membership, Some(to.clone())).await;
+                    consensus.leadership.step_down(Cause::Membership, Some(to.clone())).await;
                     // If all of them refused, another member may have taken over.
-                    let moved = consensus.leader().is_some_and(|leader| to.contains(&leader));
+                    let moved = consensus.core.leader().is_some_and(|leader| to.contains(&leader));
                     moved.then_some(()).ok_or(Error::Invalid("no member took over leadership in time".into()))
                 }
                 Change::Dismiss(ordinal) => return self.commit(ClusterCommand::Dismiss(ordinal)).await,
@@ -129,7 +137,7 @@ impl Lead for Leader {
                     return self.commit(ClusterCommand::Expect { ordinal, peer_urls }).await;
                 }
                 Change::Describe(member) => {
-                    consensus.describe(member.node_id, peer_node(member), &seen).await
+                    consensus.members.describe(member.node_id, peer_node(member), &seen).await
                 }
             };
             changed.map_err(|error| error.to_string())

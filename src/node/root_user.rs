@@ -13,42 +13,40 @@ use crate::membership::Survey;
 use crate::mvcc::auth::{AuthCommand, Principal, ROOT, ROOT_USER_LEVEL};
 use crate::mvcc::command::{Command, Request};
 use crate::mvcc::role::Role;
-use crate::raft::Consensus;
+use crate::raft::{Core, Writes};
 
 /// Checks the cluster after each survey of the members, until consensus ends.
 pub(super) async fn run(
-    consensus: Consensus,
+    core: Arc<Core>,
+    writes: Arc<Writes>,
     password: Arc<RootPassword>,
     mut survey: watch::Receiver<Survey>,
 ) {
     while survey.changed().await.is_ok() {
-        let is_due = is_due(&consensus, &survey.borrow_and_update());
-        if is_due && let Err(reason) = enable(&consensus, &password).await {
+        let is_due = is_due(&core, &survey.borrow_and_update());
+        if is_due && let Err(reason) = enable(&writes, &password).await {
             tracing::warn!(reason, "cannot create the user root; trying again");
         }
     }
 }
 
-fn is_due(consensus: &Consensus, survey: &Survey) -> bool {
+fn is_due(core: &Core, survey: &Survey) -> bool {
     let lacks_root =
         |state: &crate::mvcc::State| state.role() == Role::Primary && state.auth().user(ROOT).is_none();
     // One member with a stray setting must not lock all clients out.
-    let all_agree = consensus.membership().is_some_and(|membership| {
+    let all_agree = core.membership().is_some_and(|membership| {
         membership.configs.iter().flatten().all(|voter| survey.with_root_password.contains(voter))
     });
-    consensus.is_leader()
-        && consensus.level() >= ROOT_USER_LEVEL
-        && all_agree
-        && consensus.machine().with_state(lacks_root)
+    core.is_leader() && core.level() >= ROOT_USER_LEVEL && all_agree && core.machine().with_state(lacks_root)
 }
 
-async fn enable(consensus: &Consensus, password: &RootPassword) -> Result<(), String> {
+async fn enable(writes: &Arc<Writes>, password: &RootPassword) -> Result<(), String> {
     let password = password.hash().await.map_err(|error| error.to_string())?;
     let request = Request::of(Principal::member(), Command::Auth(AuthCommand::EnableWithRoot { password }));
     let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-    consensus.propose_until(request, deadline).await.map_err(|error| error.to_string())?;
+    writes.propose_until(request, deadline).await.map_err(|error| error.to_string())?;
     let text = "the user root was created from --root-password-file, and authentication is enabled";
     tracing::info!("{text}");
-    drop(consensus.tell(text));
+    drop(writes.tell(text));
     Ok(())
 }

@@ -36,7 +36,7 @@ use crate::metrics::Metrics;
 use crate::proto::peer::membership_server::MembershipServer;
 use crate::proto::peer::reports_server::ReportsServer;
 use crate::raft::boots::Boots;
-use crate::raft::{Consensus, Dial, Gate, Parts, Service};
+use crate::raft::{Consensus, CoreSetup, Dial, Gate, Launch, Service};
 use crate::supervisor::{Supervisor, Task};
 use crate::transport::ConnectionLimit;
 use crate::transport::addresses::Addresses;
@@ -80,7 +80,7 @@ impl Runner {
         tokio::select! {
             panic = supervisor.failed() => {
                 // The other tasks must not carry on without that one, as a leader without its leases would.
-                self.gate.consensus().inspect(|consensus| consensus.cancel_tasks());
+                self.gate.consensus().inspect(|consensus| consensus.core.cancel_tasks());
                 self.failure.send_replace(Some(Error::Storage(panic).into()));
             }
             error = drain.before_removal(departure) => drop(self.failure.send_replace(Some(error))),
@@ -137,19 +137,19 @@ impl Runner {
             if let Some((consensus, text)) =
                 self.gate.consensus().and_then(|runs| Some((runs, repaired.take()?)))
             {
-                drop(consensus.tell(&text));
+                drop(consensus.writes.tell(&text));
             }
             let changed = self.state.changed();
             match self.gate.consensus() {
                 Some(consensus) => tokio::select! {
                     biased;
                     // A member that was removed before its first entry never gets one, so decisions count meanwhile.
-                    () = consensus.wait_for_first_entry().then(|()| self.disk.wait_for_room()), if !is_settled => {
+                    () = consensus.core.wait_for_first_entry().then(|()| self.disk.wait_for_room()), if !is_settled => {
                         self.disk.settle()?;
                         is_settled = true;
                     }
                     changed = changed => changed.map_err(|_| Error::Stopped)?,
-                    reason = consensus.failed() => return Err(Error::Storage(reason).into()),
+                    reason = consensus.core.failed() => return Err(Error::Storage(reason).into()),
                 },
                 None => changed.await.map_err(|_| Error::Stopped)?,
             }
@@ -174,22 +174,24 @@ impl Runner {
         self.plant(founding).await?;
         watched::bind(&self.hub, &opened.machine, mine.node);
         opened.machine.access().set_token_ttl(self.token_ttl);
-        let consensus = Consensus::launch(Parts {
-            mine,
-            log: opened.log.clone(),
+        let consensus = Consensus::launch(Launch {
+            core: CoreSetup {
+                mine,
+                log: opened.log.clone(),
+                machine: opened.machine.clone(),
+                snapshots: opened.snapshots.clone(),
+                random: self.random.clone(),
+                clock: self.clock.clone(),
+                newest_level: Level::NEWEST,
+                metrics: self.metrics.clone(),
+                supervisor: self.supervisor.clone(),
+            },
             committed: opened.committed,
-            machine: opened.machine.clone(),
-            snapshots: opened.snapshots.clone(),
             dial: self.dial(),
             boots: Boots::default(),
-            random: self.random.clone(),
-            clock: self.clock.clone(),
-            newest_level: Level::NEWEST,
             tuning: self.tuning.clone(),
-            metrics: self.metrics.clone(),
             may_compress: self.compresses,
             audit: self.audit.clone(),
-            supervisor: self.supervisor.clone(),
             clients: self.clients.clone(),
         })
         .await?;
@@ -214,14 +216,22 @@ impl Runner {
         ) {
             self.uploads.get_or_init(|| uploads);
         }
-        consensus.spawn(Task::LevelFile, disk::keep_level(self.disk.clone(), consensus.clone()));
+        consensus.core.spawn(Task::LevelFile, disk::keep_level(self.disk.clone(), consensus.core.clone()));
         self.service.set(consensus.clone());
         self.gate.open(consensus.clone());
         if let Some(password) = self.root.clone() {
-            consensus.spawn(Task::RootUser, root_user::run(consensus.clone(), password, self.survey.clone()));
+            consensus.core.spawn(
+                Task::RootUser,
+                root_user::run(
+                    consensus.core.clone(),
+                    consensus.writes.clone(),
+                    password,
+                    self.survey.clone(),
+                ),
+            );
         }
         if founding.is_some() {
-            consensus.campaign().await?;
+            consensus.members.campaign().await?;
         }
         Ok(())
     }

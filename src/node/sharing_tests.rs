@@ -20,7 +20,7 @@ async fn started() -> Node {
 async fn grants_locks_and_elections_take_the_turns_of_their_client() {
     let node = started().await;
     // A write without a client would wait behind those of this share.
-    let common = node.life.instance().gate.consensus().unwrap().machine().own_share().clone();
+    let common = node.life.instance().gate.consensus().unwrap().core.machine().own_share().clone();
     for (path, body) in [
         ("lease/grant", r#"{"TTL":60}"#),
         ("lock/lock", r#"{"name":"YQ=="}"#),
@@ -53,7 +53,7 @@ async fn all_reads_that_one_client_can_open_leave_room_for_another() {
     let node = started().await;
     let consensus = node.life.instance().gate.consensus().unwrap().clone();
     for _ in 0..=limits::MEMORY_BUDGET_BYTES / 2 / limits::CALL_BYTES {
-        let read = futures::FutureExt::now_or_never(consensus.read_index());
+        let read = futures::FutureExt::now_or_never(consensus.reads.read_index());
         assert!(!matches!(read, Some(Err(_))), "{read:?}");
     }
     node.shutdown().await;

@@ -72,7 +72,7 @@ impl Instance {
         self.record_stop(&verdict.to_string()).await;
         let desired = membership::Size::from(seen).desired;
         let until = deadline.min(Instant::now() + limits::HANDOVER_TIMEOUT);
-        if !consensus.hand_over_at_stop(until, |id| !desired.excludes(id.ordinal())).await {
+        if !consensus.leadership.hand_over_at_stop(until, |id| !desired.excludes(id.ordinal())).await {
             tracing::info!("no other member can take over leadership");
         }
         Some(verdict)
@@ -124,7 +124,7 @@ impl Instance {
         let Some(consensus) = self.gate.consensus() else { return };
         let until = deadline.min(Instant::now() + limits::FORWARDING_AT_STOP);
         tokio::select! {
-            _ = tokio::time::timeout_at(until, consensus.end_forwarding()) => {}
+            _ = tokio::time::timeout_at(until, consensus.writes.end_forwarding()) => {}
             () = hurry.cancelled() => {}
         }
     }

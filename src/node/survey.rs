@@ -12,7 +12,7 @@ use crate::identity::{Membership, NodeId, Ordinal};
 use crate::limits;
 use crate::membership::Survey;
 use crate::metrics::Metrics;
-use crate::raft::{Consensus, Gate};
+use crate::raft::Gate;
 use crate::status::{Link, Location, MemberStatus};
 use crate::supervisor::Duty;
 
@@ -40,7 +40,8 @@ impl Surveyor {
         let (mut pause, mut processes) = (limits::SURVEY_INTERVAL_CHANGED, Vec::new());
         let (mut listed, mut listed_at) = (BTreeMap::new(), Instant::now());
         loop {
-            let membership = self.gate.consensus().and_then(Consensus::membership).unwrap_or_default();
+            let membership =
+                self.gate.consensus().and_then(|consensus| consensus.core.membership()).unwrap_or_default();
             let statuses = self.health.statuses(&membership).await;
             let process =
                 |status: &MemberStatus| (status.disk.node.clone(), status.disk.boot, status.serving);
@@ -74,7 +75,12 @@ impl Surveyor {
         statuses: &BTreeMap<Ordinal, MemberStatus>,
     ) -> Vec<Link> {
         // On a narrow link, the request for a status can wait behind entries. Heartbeats have their own connection.
-        let followers = self.gate.consensus().and_then(Consensus::members_seen).unwrap_or_default().answering;
+        let followers = self
+            .gate
+            .consensus()
+            .and_then(|consensus| consensus.members.members_seen())
+            .unwrap_or_default()
+            .answering;
         let has_answered =
             |peer| statuses.contains_key(&peer) || followers.iter().any(|id| id.ordinal() == peer);
         let members: BTreeSet<Ordinal> = membership.ids().iter().map(|id| id.ordinal()).collect();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
+pub(crate) use super::peers::leader::KnownLeader;
 use super::peers::majority::is_majority;
 use crate::dismissal::{Faults, Partition};
 use crate::identity::NodeId;
@@ -21,15 +22,6 @@ pub(crate) struct Observed {
     pub(crate) partition: Option<Partition>,
     /// `Some` if this member leads.
     pub(crate) leadership: Option<LeaderState>,
-}
-
-/// The leader that a member hears, or is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum KnownLeader {
-    #[default]
-    None,
-    WithoutQuorum,
-    WithQuorum,
 }
 
 /// A disk that hangs or is slow, while those of a majority are sound.

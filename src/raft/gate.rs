@@ -21,9 +21,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::adapters::state_machine::wait_applied;
 use super::callers::CallerKind;
-use super::handle::Consensus;
 use super::machine::Machine;
 use super::machine::access::{AccessState, Authentication};
+use super::member::Consensus;
 use super::store::backup::Backup;
 use super::store::partial::{Partial, Written};
 use super::store::{DiskUse, EventInfo, Items, LeaseQuestion, MemberInfo, Origin, Position, StoreHash};
@@ -102,7 +102,7 @@ impl Gate {
             result = read => result,
             () = self.caller().dismissed(|faults| faults.has_sick_disk || faults.partition.is_some()) => {
                 self.linked(consensus)?;
-                Err(Error::NotServing(format!("the disk of {} is sick; use another member", consensus.id())))
+                Err(Error::NotServing(format!("the disk of {} is sick; use another member", consensus.core.id())))
             }
         }
     }
@@ -129,7 +129,7 @@ impl Gate {
         if let Some(consensus) = self.consensus() {
             // Before a client needs it, so that this member can answer local reads if it loses its quorum later.
             let gate = self.clone();
-            consensus.spawn(Task::Job, async move { gate.catch_up().await });
+            consensus.core.spawn(Task::Job, async move { gate.catch_up().await });
         }
         self.inner.is_open.send_replace(true);
     }
@@ -145,7 +145,7 @@ impl Gate {
     }
 
     fn machine(&self) -> Option<&Machine> {
-        self.consensus().map(|consensus| &**consensus.machine())
+        self.consensus().map(|consensus| &**consensus.core.machine())
     }
 
     fn note_caught_up(&self) {
@@ -163,7 +163,7 @@ impl Gate {
     async fn caught_up(&self) -> Result<&Consensus, Error> {
         let consensus = self.get()?;
         if !self.inner.caught_up.load(Ordering::Acquire) {
-            consensus.barrier().await?;
+            consensus.reads.barrier().await?;
             self.note_caught_up();
         }
         Ok(consensus)
@@ -172,13 +172,13 @@ impl Gate {
     /// Returns consensus for a read of the content.
     async fn readable(&self) -> Result<&Consensus, Error> {
         let consensus = self.caught_up().await?;
-        consensus.check_quarantine().map(|()| consensus)
+        consensus.core.check_quarantine().map(|()| consensus)
     }
 
     /// Returns consensus for a call that the content answers.
     fn serving(&self) -> Result<&Consensus, Error> {
         let consensus = self.get()?;
-        consensus.check_quarantine().map(|()| consensus)
+        consensus.core.check_quarantine().map(|()| consensus)
     }
 
     /// Waits until this process has applied a read index, however long that takes.
@@ -204,11 +204,11 @@ impl Gate {
     ) -> BoxFuture<'a, Result<Written, Error>> {
         if matches!(request.command, Command::Cluster(_)) {
             return Box::pin(async move {
-                self.linked(self.get()?)?.write_for(self.caller(), request, share).await
+                self.linked(self.get()?)?.writes.write_for(self.caller(), request, share).await
             });
         }
         Box::pin(async move {
-            let written = self.linked(self.serving()?)?.write_for(self.caller(), request, share).await;
+            let written = self.linked(self.serving()?)?.writes.write_for(self.caller(), request, share).await;
             // The quarantine may have begun meanwhile. The other members may then have another result.
             self.serving().map_err(|error| Error::OutcomeUnknown(error.to_string()))?;
             written
@@ -222,16 +222,13 @@ impl Gate {
 
     /// Describes this member's disk, if it is sick while those of a majority are sound.
     pub(crate) fn sick_disk(&self) -> Option<String> {
-        self.consensus()?.sick_disk()
+        self.consensus()?.leadership.sick_disk()
     }
 
     /// Whether this member has yet to apply a write that it answered while it dismissed its clients. A serializable read
     /// then needs [`Gate::barrier`] too, so that the writer finds its write.
     pub(crate) fn lacks_answered_write(&self) -> bool {
-        self.consensus().is_some_and(|consensus| {
-            let answered = consensus.inner.answered_early.load(Ordering::Acquire);
-            answered > 0 && consensus.machine().applied().is_none_or(|applied| applied.index < answered)
-        })
+        self.consensus().is_some_and(|consensus| consensus.reads.lacks_answered_write())
     }
 
     /// Grants a lease for the caller `by`, with a time to live in seconds. Replaces an id of 0 by a random
@@ -247,9 +244,9 @@ impl Gate {
         ttl: i64,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
-        Box::pin(
-            async move { self.linked(self.serving()?)?.grant_for(self.caller(), by, id, ttl, share).await },
-        )
+        Box::pin(async move {
+            self.linked(self.serving()?)?.leases.grant_for(self.caller(), by, id, ttl, share).await
+        })
     }
 
     /// Asks the leader for the time left of a lease. The leader first confirms with a quorum that it still
@@ -257,14 +254,14 @@ impl Gate {
     /// the leader had applied.
     pub(crate) fn lifetime(&self, question: LeaseQuestion) -> BoxFuture<'_, Result<Lifetime, Error>> {
         Box::pin(async move {
-            let asked = self.serving()?.lifetime(question);
+            let asked = self.serving()?.leases.lifetime(question);
             if question.renew { asked.await } else { self.unless_dismissed(Box::pin(asked)).await }
         })
     }
 
     /// The ids of the leases in the local state. At the leader, the next to expire is the first.
     pub(crate) fn leases(&self) -> Vec<i64> {
-        self.consensus().map_or_default(Consensus::leases)
+        self.consensus().map_or_default(|consensus| consensus.leases.ids())
     }
 
     /// The keys that are attached to a lease in the local state, in order.
@@ -277,7 +274,7 @@ impl Gate {
     /// A read after it is linearizable.
     pub(crate) fn barrier(&self) -> BoxFuture<'_, Result<(), Error>> {
         Box::pin(async move {
-            self.unless_dismissed(Box::pin(self.get()?.barrier())).await?;
+            self.unless_dismissed(Box::pin(self.get()?.reads.barrier())).await?;
             self.note_caught_up();
             self.serving().map(drop)
         })
@@ -285,7 +282,7 @@ impl Gate {
 
     /// Reads a range of any size from the local state.
     pub(crate) fn range(&self, range: Range) -> BoxFuture<'_, Result<Partial<RangeResult>, Error>> {
-        Box::pin(async move { self.readable().await?.range(range).await })
+        Box::pin(async move { self.readable().await?.reads.range(range).await })
     }
 
     /// Reads the first pairs of a range from the local state, in the order of their keys. Stops at the limit
@@ -297,7 +294,7 @@ impl Gate {
         bytes: usize,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<RangeResult, Error>> {
-        Box::pin(async move { self.readable().await?.range_part(range, bytes, share).await })
+        Box::pin(async move { self.readable().await?.reads.range_part(range, bytes, share).await })
     }
 
     /// Runs a transaction of any size on the local state, without the log. `share` is as for [`Gate::write`].
@@ -309,18 +306,18 @@ impl Gate {
         txn: Txn,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Partial<TxnResult>, Error>> {
-        Box::pin(async move { self.readable().await?.read_txn(txn, share).await })
+        Box::pin(async move { self.readable().await?.reads.read_txn(txn, share).await })
     }
 
     /// Hashes the local state at a revision as etcd's `HashKV` does; 0 means the newest.
     pub(crate) fn hash(&self, revision: i64) -> BoxFuture<'_, Result<StoreHash, Error>> {
-        Box::pin(async move { self.caught_up().await?.hash(revision).await })
+        Box::pin(async move { self.caught_up().await?.reads.hash(revision).await })
     }
 
     /// Returns a checksum of what clients have stored as the engine records it, and its revision. It is the
     /// same after a restart, and may differ between members.
     pub(crate) fn hash_all(&self) -> BoxFuture<'_, Result<(u32, i64), Error>> {
-        Box::pin(async move { self.caught_up().await?.hash_all().await })
+        Box::pin(async move { self.caught_up().await?.reads.hash_all().await })
     }
 
     /// The alarms in the local state.
@@ -333,14 +330,14 @@ impl Gate {
     pub(crate) fn room_without_history(&self, survey: Option<Duration>) -> BoxFuture<'_, u64> {
         Box::pin(async move {
             let Some(consensus) = self.consensus() else { return 0 };
-            consensus.surveyed_room(survey).await
+            consensus.quota.surveyed_room(survey).await
         })
     }
 
     /// Rewrites the files of this member's state engine without dead data. Has no time limit. Reads and
     /// writes continue.
     pub(crate) fn defragment(&self) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move { self.get()?.defragment().await })
+        Box::pin(async move { self.get()?.state_keeper.defragment().await })
     }
 
     /// Makes a snapshot of the local state for a client.
@@ -349,7 +346,7 @@ impl Gate {
     /// [`Error::TooManyRequests`] if [`crate::limits::SNAPSHOT_CLIENTS`] others keep it waiting for too long;
     /// [`crate::mvcc::command::Refusal::NoSpace`] if this member's volume has no room for it.
     pub(crate) fn backup(&self) -> BoxFuture<'_, Result<Backup, Error>> {
-        Box::pin(async move { self.readable().await?.backup().await })
+        Box::pin(async move { self.readable().await?.backups.backup().await })
     }
 
     /// Replaces keys, leases, users and roles of the cluster by those of a backup, at one log entry. Until then,
@@ -372,7 +369,7 @@ impl Gate {
         head: Head,
         items: Items<'a>,
     ) -> BoxFuture<'a, Result<(Reply, u64), Error>> {
-        Box::pin(async move { self.get()?.restore(by, mode, head, items).await })
+        Box::pin(async move { self.get()?.backups.restore(by, mode, head, items).await })
     }
 
     /// Ends the following of another store, if this one has the given revision; 0 stands for any. Clients may then
@@ -385,12 +382,12 @@ impl Gate {
         by: Principal,
         revision: i64,
     ) -> BoxFuture<'_, Result<(Reply, u64), Error>> {
-        Box::pin(async move { self.get()?.open_for_writes(by, revision).await })
+        Box::pin(async move { self.get()?.backups.open_for_writes(by, revision).await })
     }
 
     /// Returns the role of the cluster, with everything that was acknowledged before the call.
     pub(crate) fn role(&self) -> BoxFuture<'_, Result<RoleState, Error>> {
-        Box::pin(async move { self.unless_dismissed(Box::pin(self.serving()?.role())).await })
+        Box::pin(async move { self.unless_dismissed(Box::pin(self.serving()?.backups.role())).await })
     }
 
     /// Whether the cluster is demoted in the local state, cheap enough for every request.
@@ -410,7 +407,7 @@ impl Gate {
         turn: u64,
         change: RoleChange,
     ) -> BoxFuture<'_, Result<(), Error>> {
-        Box::pin(async move { self.serving()?.change_role(by, turn, change).await })
+        Box::pin(async move { self.serving()?.backups.change_role(by, turn, change).await })
     }
 
     /// Opens a feed, which ends when the user `by` changes. Has no time limit, because it may first read all keys.
@@ -419,7 +416,7 @@ impl Gate {
         by: Principal,
         request: FeedRequest,
     ) -> BoxFuture<'_, Result<super::store::Feed, Error>> {
-        Box::pin(async move { self.readable().await?.feed(by, request).await })
+        Box::pin(async move { self.readable().await?.backups.feed(by, request).await })
     }
 
     /// Waits until the member has started and no longer refuses requests for that reason.
@@ -458,7 +455,7 @@ impl Gate {
     pub(crate) fn applied(&self, index: u64) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             match self.consensus() {
-                Some(consensus) if wait_applied(consensus.machine(), index).await.is_ok() => {}
+                Some(consensus) if wait_applied(consensus.core.machine(), index).await.is_ok() => {}
                 _ => std::future::pending().await,
             }
         })
@@ -468,13 +465,13 @@ impl Gate {
     pub(crate) fn position(&self) -> Position {
         self.get().map_or_else(
             |error| Position { failure: Some(error.to_string()), ..Position::default() },
-            Consensus::position,
+            |consensus| consensus.reads.position(),
         )
     }
 
     /// The origin of an answer, cheap enough for every request.
     pub(crate) fn origin(&self) -> Origin {
-        self.consensus().map_or_default(Consensus::origin)
+        self.consensus().map_or_default(|consensus| consensus.reads.origin())
     }
 
     /// The ids under which clients know the members; all other methods use node ids. The result says nothing about
@@ -486,13 +483,13 @@ impl Gate {
     /// [`Position::is_held_back`], cheap enough for every request.
     pub(crate) fn is_held_back(&self) -> bool {
         self.consensus().is_some_and(|consensus| {
-            consensus.id().ordinal() >= FIRST_ADDED && consensus.position().is_held_back
+            consensus.core.id().ordinal() >= FIRST_ADDED && consensus.reads.position().is_held_back
         })
     }
 
     /// The members in the local applied state.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
-        let mut members = self.consensus().map_or_default(Consensus::members);
+        let mut members = self.consensus().map_or_default(|consensus| consensus.reads.members());
         if let Some(correct) = self.inner.correction.get() {
             members.iter_mut().for_each(correct);
         }
@@ -501,12 +498,12 @@ impl Gate {
 
     /// The latest events in the local applied state; the oldest first.
     pub(crate) fn events(&self) -> Vec<EventInfo> {
-        self.consensus().map_or_default(Consensus::events)
+        self.consensus().map_or_default(|consensus| consensus.reads.events())
     }
 
     /// The disk space that this member uses.
     pub(crate) fn disk_use(&self) -> DiskUse {
-        self.consensus().map_or_default(Consensus::disk_use)
+        self.consensus().map_or_default(|consensus| consensus.quota.disk_use())
     }
 
     /// Returns whether callers must authenticate.
@@ -538,7 +535,7 @@ impl Gate {
         if self.is_caught_up() {
             return Ok(());
         }
-        let shortage = self.consensus().and_then(|consensus| consensus.free_space().plan().shortage);
+        let shortage = self.consensus().and_then(|consensus| consensus.free_space.plan().shortage);
         // No client can read the status of this member, so the reason must name it.
         let explain =
             |error: Error| shortage.map_or(error.to_string(), |shortage| format!("{error}; {shortage}"));

@@ -1,52 +1,78 @@
-//! Assembly of a member: builds openraft and the queues from [`Parts`], and starts the tasks.
-//! Everything else in `raft` is below this file, except what takes requests from
-//! outside: `gate` and `service`.
+//! [`Consensus`]: the parts of a running member, their launch and their shutdown.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
-use futures::FutureExt;
 use openraft::{Config, SnapshotPolicy};
-use tokio::sync::{Semaphore, mpsc, watch};
-use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
+use tokio::sync::{mpsc, watch};
 
 use super::adapters::log_store::LogStore;
 use super::adapters::state_machine::StateMachine;
 use super::adapters::stop_switch::StopSwitch;
-use super::backups::restore;
-use super::callers::CallerKind;
-use super::disk::mark_writer;
+use super::backups::Backups;
+use super::core::{Core, CoreSetup};
+use super::disk::repair::Repairer;
 use super::entry_times::EntryTimes;
-use super::floor;
-use super::handle::{Consensus, Inner, Parts, Queues, Waiter};
-use super::housekeeping;
-use super::leadership::{failover, fitness_watch, timers};
-use super::lease_timers::lease_queue::PendingQuestion;
-use super::leases::lease_keeper;
-use super::linearizable::read_index;
-use super::membership::levels;
-use super::messages::boots::Sender;
-use super::peers::connections::{Lane, PeerChannels};
-use super::peers::leader::{CutOff, LastContact, Unanswered};
-use super::peers::liveness::Liveness;
+use super::leadership::{Clients, Leadership, LeadershipSetup};
+use super::leases::Leases;
+use super::log_keeper::LogKeeper;
+use super::membership::Members;
+use super::messages::boots::{Boots, Sender};
+use super::peers::Peers;
+use super::peers::connections::Dial;
 use super::peers::network::Factory;
-use super::peers::peer_state::{PeerState, RoundTrips};
-use super::peers::route::Route;
-use super::proposals::forward::{self, Followers};
-use super::proposals::proposer::{self, BytesWaiting};
-use super::reclaiming::CompactionRounds;
+use super::peers::peer_state::PeerState;
+use super::quota::QuotaKeeper;
+use super::reads::Reads;
+use super::reclaiming::{CompactionRounds, Reclaimer, StepRequest};
 use super::space::free_space::FreeSpace;
 use super::space::plan::Settings;
-use super::space::room::Room;
+use super::state_keeper::StateKeeper;
 use super::types::Raft;
+use super::volume::{self, VolumeParts};
+use super::writes::{Writes, WritesSetup};
+use crate::audit::Audit;
 use crate::config::Tuning;
-use crate::env::simulated;
 use crate::error::{Error, StartError};
-use crate::limits;
-use crate::mvcc::command::{Reply, Request};
 use crate::seams::consensus;
-use crate::supervisor::{ShortDuty, Task, Ticker};
+use crate::supervisor::Task;
+use crate::{limits, storage};
+
+/// Everything that [`Consensus::launch`] needs.
+pub(crate) struct Launch {
+    pub(crate) core: CoreSetup,
+    /// Last entry that the log recorded as committed.
+    pub(crate) committed: Option<storage::LogId>,
+    /// Connections to peers.
+    pub(crate) dial: Arc<dyn Dial>,
+    /// Newest boot of each member that this process has heard of.
+    pub(crate) boots: Boots,
+    /// Timings and sizes.
+    pub(crate) tuning: Tuning,
+    /// Whether this member compresses the values that it proposes or uploads.
+    pub(crate) may_compress: bool,
+    /// Gets a line for each lease that expires.
+    pub(crate) audit: Option<Audit>,
+    pub(crate) clients: Clients,
+}
+
+/// A running member. Each part uses only parts that are listed before it, and none holds the whole. Cheap to clone.
+#[derive(Clone)]
+pub struct Consensus {
+    pub(crate) core: Arc<Core>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) free_space: Arc<FreeSpace>,
+    pub(crate) reads: Arc<Reads>,
+    pub(crate) quota: Arc<QuotaKeeper>,
+    pub(crate) writes: Arc<Writes>,
+    pub(crate) leases: Arc<Leases>,
+    pub(crate) log_keeper: Arc<LogKeeper>,
+    pub(crate) state_keeper: Arc<StateKeeper>,
+    pub(crate) backups: Arc<Backups>,
+    pub(crate) members: Arc<Members>,
+    pub(crate) leadership: Arc<Leadership>,
+    pub(crate) repairer: Arc<Repairer>,
+    state_switch: StopSwitch,
+}
 
 /// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
 /// them.
@@ -65,7 +91,7 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, StartError> {
         election_timeout_max: lease,
         // Not used: `snapshot::send` has deadlines of its own, because a large snapshot takes long.
         install_snapshot_timeout: 60_000,
-        // `housekeeping` makes snapshots and cuts the log. It looks at bytes, and openraft only at the number
+        // `log_keeper` makes snapshots and cuts the log. It looks at bytes, and openraft only at the number
         // of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
@@ -83,224 +109,107 @@ fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, StartError> {
     .map_err(|error| StartError::Setting(format!("consensus cannot run with these timings: {error}")))
 }
 
-/// Starts openraft on the log and the state of `parts`.
+/// Starts openraft on the log and the state of `launch`.
 async fn start_raft(
-    parts: &Parts,
+    launch: &Launch,
     state: &PeerState,
     times: &EntryTimes,
     switch: &StopSwitch,
 ) -> Result<(Raft, watch::Sender<()>), StartError> {
-    let config = Arc::new(raft_config(&parts.mine, &parts.tuning)?);
-    parts.machine.access().replays_up_to(parts.log.last().map_or(0, |last| last.index));
+    let core = &launch.core;
+    let config = Arc::new(raft_config(&core.mine, &launch.tuning)?);
+    core.machine.access().replays_up_to(core.log.last().map_or(0, |last| last.index));
     let store =
-        LogStore::new(parts.log.clone(), parts.committed).noting(times.clone(), state.appended.clone());
+        LogStore::new(core.log.clone(), launch.committed).noting(times.clone(), state.appended.clone());
     let machine =
-        StateMachine::new(parts.machine.clone(), parts.snapshots.clone(), &parts.log, parts.metrics.clone())
+        StateMachine::new(core.machine.clone(), core.snapshots.clone(), &core.log, core.metrics.clone())
             .noting(times.clone())
             .stopped_by(switch.clone());
-    let (store, machine) = consensus::storages(parts.mine.node, store, machine);
+    let (store, machine) = consensus::storages(core.mine.node, store, machine);
     let factory = Factory::new(
-        parts.mine,
-        parts.dial.clone(),
-        parts.boots.clone(),
-        (parts.log.clone(), parts.snapshots.clone()),
-        parts.machine.clone(),
+        core.mine,
+        launch.dial.clone(),
+        launch.boots.clone(),
+        (core.log.clone(), core.snapshots.clone()),
+        core.machine.clone(),
         state.clone(),
-        parts.metrics.clone(),
+        core.metrics.clone(),
     );
-    Box::pin(openraft::Raft::new(parts.mine.node, config, factory, store, machine))
+    Box::pin(openraft::Raft::new(core.mine.node, config, factory, store, machine))
         .await
         .map(Raft::new)
         .map_err(|error| Error::Start(format!("consensus did not start: {error}")).into())
 }
 
-/// Makes the queues of requests, and starts the tasks that serve them. Returns the queues of the readers and of
-/// the keeper of the leases too, whose tasks start later.
-fn start_queues(
-    parts: &Parts,
-    liveness: &Arc<Liveness>,
-    peers: &PeerChannels,
-    space: &Arc<FreeSpace>,
-    times: (EntryTimes, RoundTrips),
-    tasks: &TaskTracker,
-    cancel: &CancellationToken,
-) -> (Queues, mpsc::Receiver<Waiter>, mpsc::Receiver<PendingQuestion>) {
-    let (proposals, proposals_queue) = proposer::queue();
-    let (reads, reads_queue) = mpsc::channel(limits::WAITING_READS);
-    let (questions, questions_queue) = mpsc::channel(limits::LEASE_QUESTIONS);
-
-    let (free, machine, of) = (space.clone(), parts.machine.clone(), liveness.clone());
-    let space =
-        (space.clone(), move || free.stops_writes(&of) || proposer::alarm_refuses(&machine, &of.raft));
-    let proposing =
-        proposer::run(liveness.clone(), proposals_queue, space, parts.metrics.clone(), times, cancel.clone());
-    parts.supervisor.spawn(Task::Proposer, tasks, proposing.boxed());
-
-    let [forwards, forwarded_questions] = [Lane::Data, Lane::Heartbeat].map(|lane| {
-        let (forwards, queue) = mpsc::channel(limits::PROPOSER_QUEUE_REQUESTS);
-        let owner = (parts.supervisor.clone(), tasks.clone());
-        let forwarding = forward::run((peers.clone(), lane), queue, owner, cancel.clone());
-        parts.supervisor.spawn(Task::Forwarder, tasks, forwarding.boxed());
-        forwards
-    });
-
-    let queues = Queues {
-        proposals,
-        forwards,
-        forwarded_questions,
-        reads,
-        read_rounds: AtomicU64::new(0),
-        questions,
-        waiting: BytesWaiting::default(),
-    };
-    (queues, reads_queue, questions_queue)
-}
-
 impl Consensus {
     /// Starts consensus on a log and a state that fit together. If they hold a membership, the member votes
     /// and campaigns from now on. Otherwise it waits for a leader that adds it.
-    pub(crate) async fn launch(parts: Parts) -> Result<Self, StartError> {
-        let (peer_state, times) = (PeerState::default(), EntryTimes::default());
+    pub(crate) async fn launch(launch: Launch) -> Result<Self, StartError> {
+        let peer_state = PeerState::default();
+        let times = EntryTimes::default();
         let state_switch = StopSwitch::default();
-        let (raft, leader_changes) = start_raft(&parts, &peer_state, &times, &state_switch).await?;
-        let (tasks, cancel) = (TaskTracker::new(), CancellationToken::new());
-        let peers = PeerChannels::new(
-            parts.mine,
-            parts.boots.clone(),
-            parts.dial.clone(),
-            raft.clone(),
-            parts.metrics.clone(),
-        );
-        parts.machine.bind_metrics(parts.metrics.clone());
-        let free_space = Arc::new(FreeSpace::new(parts.mine.node, parts.snapshots.files().reserve().clone()));
-        let times = (times, peer_state.round_trips.clone());
-        let liveness = Arc::new(Liveness {
-            mine: parts.mine.node,
-            raft: raft.clone(),
-            log: parts.log.clone(),
-            route: Route::new(raft.clone(), parts.log.clone(), peer_state.evidence.clone()),
-            delays: peer_state.delays.clone(),
-            election_min: parts.tuning.election_min,
-            election_max: parts.tuning.election_max,
-            last_contact: LastContact::default(),
-            last_vote: LastContact::default(),
-            last_yield: LastContact::default(),
-        });
-        let (queues, readers, lease_questions) =
-            start_queues(&parts, &liveness, &peers, &free_space, times, &tasks, &cancel);
-        let (step_downs, step_down_calls) = mpsc::channel(limits::STEP_DOWN_REQUESTS);
-        let (ticker, ticking) = Ticker::new(parts.supervisor.clone());
-        let inner = Inner {
-            mine: parts.mine,
-            raft,
-            state_switch,
-            log: parts.log,
-            machine: parts.machine,
-            snapshots: parts.snapshots,
-            boots: parts.boots,
-            liveness,
-            cut_off: CutOff::default(),
-            cut_off_for_large: CutOff::default(),
-            unanswered: Unanswered::default(),
-            answering_heartbeat: Arc::default(),
-            peer_state,
-            newest_level: parts.newest_level,
-            admitting: tokio::sync::Mutex::default(),
-            changing: Arc::default(),
-            claims_repair: false.into(),
-            may_compress: parts.may_compress,
-            audit: parts.audit,
-            queues,
-            next_write: AtomicU64::new(simulated::mix(
-                simulated::mix(parts.mine.node.0) ^ parts.mine.boot_random,
-            )),
-            sickness: watch::Sender::new(None),
-            serves_when_slow: parts.clients.stay_when_slow,
-            findings: watch::Sender::default(),
-            step_downs,
-            answered_early: 0.into(),
-            lease_book: Arc::default(),
-            lease_checkpoints: std::sync::OnceLock::new(),
-            followers: Followers::default(),
-            random: parts.random,
-            clock: parts.clock,
-            metrics: parts.metrics.clone(),
-            room: Room::new(parts.tuning.maintenance.quota()),
-            free_space,
-            backups: Arc::new(Semaphore::new(limits::SNAPSHOT_CLIENTS)),
-            offered_timers: parking_lot::Mutex::default(),
+        let (raft, leader_changes) = start_raft(&launch, &peer_state, &times, &state_switch).await?;
+        let Launch { core, dial, boots, tuning, may_compress, audit, clients, .. } = launch;
+        core.machine.bind_metrics(core.metrics.clone());
+        let sickness = watch::Sender::new(None);
+        let (steps, step_requests) = mpsc::channel(1);
+
+        let core = Core::start(core, raft);
+        let peers = Peers::start(&core, dial, boots, peer_state, &tuning);
+        let free_space = Arc::new(FreeSpace::new(core.id(), core.snapshots().files().reserve().clone()));
+        let reads = Reads::start(&core, &peers, sickness.subscribe(), tuning.election_max);
+        let quota = QuotaKeeper::new(&core, &reads, &free_space, tuning.maintenance.quota());
+        let setup = WritesSetup { sickness: sickness.subscribe(), times, may_compress };
+        let writes = Writes::start(&core, &peers, &reads, &quota, &free_space, setup);
+        let leases = Leases::start(&core, &peers, &reads, &writes, tuning.lease_checkpoint, audit);
+        let log_keeper = LogKeeper::start(&core, &peers, &free_space, &tuning);
+        let rounds = CompactionRounds::new(tuning.log_segment_bytes, steps);
+        let state_keeper = StateKeeper::start(&core, &quota, &free_space, rounds);
+        let backups = Backups::start(&core, &peers, &reads, &quota, &writes, &log_keeper, &free_space);
+        let members = Members::start(&core, &peers, &writes, tuning.level_delay);
+        let setup = LeadershipSetup { sickness, leader_changes, heartbeat: tuning.heartbeat, clients };
+        let leadership = Leadership::start(&core, &peers, &reads, &leases, &free_space, setup);
+        let repairer = Repairer::new(&core, &peers, &log_keeper);
+        let consensus = Self {
+            core,
             peers,
-            supervisor: parts.supervisor,
-            ticker,
-            tasks,
-            cancel,
+            free_space,
+            reads,
+            quota,
+            writes,
+            leases,
+            log_keeper,
+            state_keeper,
+            backups,
+            members,
+            leadership,
+            repairer,
+            state_switch,
         };
-        let consensus = Self { inner: Arc::new(inner) };
-        consensus.spawn(Task::Votes, timers::watch_votes(consensus.clone(), leader_changes));
-        consensus
-            .spawn(Task::ReadIndex, read_index::run(consensus.clone(), readers, parts.tuning.election_max));
-        consensus.spawn(Task::Fitness, fitness_watch::run(consensus.clone(), parts.clients, step_down_calls));
-        consensus.start_tasks(lease_questions, &parts.tuning);
-        consensus.spawn(Task::Ticker, ticking);
-        consensus.add_short_duties(&parts.tuning);
+        consensus.start_volume(&tuning, step_requests);
         Ok(consensus)
     }
 
-    fn add_short_duties(&self, tuning: &Tuning) {
-        let ticker = self.ticker();
-        ticker.add(ShortDuty::Cache, housekeeping::CACHE_INTERVAL, |rounds| {
-            housekeeping::trim_cache(self.clone(), rounds)
-        });
-        ticker.add(ShortDuty::FormerPeers, housekeeping::FORMER_PEERS_INTERVAL, |rounds| {
-            housekeeping::forget_former_peers(self.clone(), rounds)
-        });
-        ticker.add(ShortDuty::Marks, mark_writer::INTERVAL, |rounds| mark_writer::run(self.clone(), rounds));
-        ticker.add(ShortDuty::Level, levels::INTERVAL, |rounds| {
-            levels::run(self.clone(), tuning.level_delay, rounds)
-        });
-        ticker.add(ShortDuty::IdleRestores, limits::RESTORE_LOOK_INTERVAL, |rounds| {
-            restore::abandon_idle(self.clone(), rounds)
-        });
-    }
-
-    fn start_tasks(&self, lease_questions: mpsc::Receiver<PendingQuestion>, tuning: &Tuning) {
-        lease_keeper::start(self, lease_questions, tuning);
-        self.spawn(
-            Task::Commits,
-            self.inner.peers.commits.clone().pass_on(self.raft().clone(), self.log().clone()),
-        );
-        self.spawn(Task::Snapshots, housekeeping::watch_log_size(self.clone(), tuning.clone()));
-        let (margin, segment) = (tuning.maintenance.disk_reserve_bytes, tuning.log_segment_bytes);
-        let (steps, requests) = mpsc::channel(1);
-        self.spawn(
-            Task::Compaction,
-            housekeeping::compact(self.clone(), CompactionRounds::new(segment, steps)),
-        );
-        self.spawn(Task::Space, super::volume::run(self.clone(), Settings { margin, segment }, requests));
-        self.spawn(Task::IndexCopy, housekeeping::copy_index(self.clone()));
-        self.spawn(Task::Failover, failover::run(self.clone()));
-        self.spawn(Task::Job, floor::run(self.clone()));
-        self.spawn(Task::Heartbeats, timers::send_heartbeats(self.clone(), tuning.heartbeat));
-        self.spawn(Task::Elections, timers::hold_elections(self.clone(), tuning.heartbeat));
-    }
-
-    /// Proposes a request of this member itself, and returns the whole reply with its term.
-    pub(crate) async fn propose(&self, request: Request) -> Result<(Reply, u64), Error> {
-        self.write_for(CallerKind::Member, request, None).await?.whole().await
+    /// Starts the task that owns the volume. It stands on all parts, and none calls it.
+    fn start_volume(&self, tuning: &Tuning, requests: mpsc::Receiver<StepRequest>) {
+        let Self { core, peers, free_space, quota, writes, log_keeper, backups, members, leadership, .. } =
+            self.clone();
+        let reclaimer = Reclaimer::new(&core, &quota, &log_keeper, &free_space);
+        let parts = VolumeParts { core, peers, free_space, writes, log_keeper, backups, members, leadership };
+        let settings =
+            Settings { margin: tuning.maintenance.disk_reserve_bytes, segment: tuning.log_segment_bytes };
+        self.core.spawn(Task::Space, volume::run(parts, settings, reclaimer, requests));
     }
 
     /// Stops consensus: first the queues and tasks, then openraft and its changes to the state, then the log.
     pub async fn shutdown(&self) {
-        self.cancel_tasks();
-        self.inner.machine.own_writes().forget();
-        self.inner.tasks.close();
-        self.inner.tasks.wait().await;
-        self.inner.peers.close();
-        if let Err(error) = self.inner.raft.try_shutdown().await {
+        self.core.end_tasks().await;
+        self.peers.channels().close();
+        if let Err(error) = self.core.raft().try_shutdown().await {
             tracing::warn!(%error, "consensus did not stop cleanly");
         }
-        self.inner.peer_state.stopped.cancel();
-        self.inner.state_switch.stop().await;
-        self.inner.log.close().await;
+        self.peers.state().stopped.cancel();
+        self.state_switch.stop().await;
+        self.core.log().close().await;
     }
 }

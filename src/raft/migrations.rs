@@ -2,7 +2,7 @@
 //! the search for its *old writes*, which precede that entry.
 //!
 //! Releases up to 0.4.0 could skip the deletion of a range, so a member that applies their entries again may get another
-//! store. `housekeeping` cuts these writes off the log. Until it has, no peer gets a state that they would continue.
+//! store. `log_keeper` cuts these writes off the log. Until it has, no peer gets a state that they would continue.
 
 use std::io;
 use std::ops::Range;

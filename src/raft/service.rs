@@ -23,7 +23,7 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
 pub(crate) use self::departures::Departure;
-use super::handle::Consensus;
+use super::member::Consensus;
 use super::messages::peer_levels;
 use super::messages::wire;
 use super::peers::evidence::OpenStream;
@@ -96,7 +96,7 @@ impl Service {
         if !speaker.speaks_for(from.ordinal()) {
             return Err(Status::permission_denied(format!("the certificate is not that of member {from}")));
         }
-        consensus.admit(envelope).map_err(|why| wire::refusal(&why, consensus.id()))?;
+        consensus.peers.admit(envelope).map_err(|why| wire::refusal(&why, consensus.core.id()))?;
         contacts::note(from.0);
         Ok(consensus)
     }
@@ -106,7 +106,7 @@ impl Service {
         if stream.is_none()
             && let Ok(consensus) = self.admit(speaker, message.envelope.as_ref())
         {
-            *stream = consensus.inner.peer_state.evidence.open(message);
+            *stream = consensus.peers.state().evidence.open(message);
         }
     }
 }
@@ -151,7 +151,7 @@ impl Raft for Service {
         let (speaker, messages) = split_request(request);
         // Known from the first message on.
         let traffic: Arc<OnceLock<PeerTraffic>> = Arc::default();
-        let (answered, metrics) = (traffic.clone(), consensus.metrics().clone());
+        let (answered, metrics) = (traffic.clone(), consensus.core.metrics().clone());
         // Whether each request that openraft has taken, and not answered yet, is a notice.
         let notices: Arc<Mutex<VecDeque<bool>>> = Arc::default();
         let taken = notices.clone();
@@ -176,13 +176,13 @@ impl Raft for Service {
                 }
             })
         });
-        let (boot, boot_random) = consensus.boot();
-        let reads = consensus.reads();
+        let (boot, boot_random) = consensus.core.boot();
+        let reads = consensus.core.newest_level();
         let follower = consensus.clone();
-        let answers = consensus.raft().stream_append(requests).map(move |answer| {
+        let answers = consensus.core.raft().stream_append(requests).map(move |answer| {
             let answer = answer.map_err(stopped)?;
             if !matches!(answer, Err(AppendError::HigherVote(_))) {
-                follower.note_leader();
+                follower.peers.note_leader();
             }
             // If a notice fails, the stream ends, and the first request of the next one learns why.
             if notices.lock().pop_front() == Some(true) {
@@ -212,8 +212,8 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let mut request = wire::vote_request_from_wire(&message).map_err(|error| malformed(&error))?;
-        consensus.admit_vote(&mut request, message.leader_transfer);
-        let response = consensus.raft().vote(request).await.map_err(stopped)?;
+        consensus.leadership.admit_vote(&mut request, message.leader_transfer);
+        let response = consensus.core.raft().vote(request).await.map_err(stopped)?;
         Ok(Response::new(wire::vote_response_to_wire(&response)))
     }
 
@@ -222,9 +222,9 @@ impl Raft for Service {
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let request = wire::vote_request_from_wire(&message).map_err(|error| malformed(&error))?;
         let response = if message.has_evidence {
-            consensus.answer_early_pre_vote(&request).await
+            consensus.leadership.answer_early_pre_vote(&request).await
         } else {
-            consensus.answer_pre_vote(&request)
+            consensus.leadership.answer_pre_vote(&request)
         };
         Ok(Response::new(wire::vote_response_to_wire(&response)))
     }
@@ -236,7 +236,9 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         // Below the floor, only a pre-vote shows whether a majority would take this member's entries.
-        if message.to == consensus.id().0 && (consensus.shuns_lead() || !consensus.is_at_floor()) {
+        if message.to == consensus.core.id().0
+            && (consensus.leadership.shuns_lead() || !consensus.core.is_at_floor())
+        {
             return Ok(Response::new(TransferLeaderResponse { accepted: false }));
         }
         let from = message.from_leader.as_ref().ok_or_else(|| Status::invalid_argument("no vote"))?;
@@ -245,7 +247,7 @@ impl Raft for Service {
             NodeId(message.to),
             message.last.as_ref().map(wire::log_id_from_wire),
         );
-        let accepted = consensus.raft().handle_transfer_leader(request).await.map_err(stopped)?.is_ok();
+        let accepted = consensus.core.raft().handle_transfer_leader(request).await.map_err(stopped)?.is_ok();
         Ok(Response::new(TransferLeaderResponse { accepted }))
     }
 
@@ -255,8 +257,8 @@ impl Raft for Service {
     ) -> Result<Response<SnapshotOffsetResponse>, Status> {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        let offset = consensus.snapshots().offset(&message.snapshot_id).await.map_err(stopped)?;
-        Ok(Response::new(SnapshotOffsetResponse { offset, level: consensus.reads().0 }))
+        let offset = consensus.core.snapshots().offset(&message.snapshot_id).await.map_err(stopped)?;
+        Ok(Response::new(SnapshotOffsetResponse { offset, level: consensus.core.newest_level().0 }))
     }
 
     async fn install_snapshot(
@@ -268,18 +270,20 @@ impl Raft for Service {
         let head = first.head.ok_or_else(|| Status::invalid_argument("the snapshot has no head"))?;
         let consensus = self.admit(&speaker, head.envelope.as_ref())?;
         let from = head.envelope.map_or(0, |envelope| envelope.from);
-        let transfer = consensus.metrics().receiving_snapshot(from);
-        let complete = snapshot::receive(consensus.snapshots(), head, &mut chunks).await?;
+        let transfer = consensus.core.metrics().receiving_snapshot(from);
+        let complete = snapshot::receive(consensus.core.snapshots(), head, &mut chunks).await?;
         // The installation outlasts the call, which openraft ends at any moment, also for a new address of this member.
         let (member, (answer, answered)) = (consensus.clone(), oneshot::channel());
-        consensus.spawn(Task::Job, async move {
+        consensus.core.spawn(Task::Job, async move {
             let install =
-                |vote, snapshot| member.raft().install_full_snapshot(vote, snapshot).map_err(stopped);
-            drop(answer.send(complete.install(member.machine(), member.committed(), install).await));
+                |vote, snapshot| member.core.raft().install_full_snapshot(vote, snapshot).map_err(stopped);
+            drop(
+                answer.send(complete.install(member.core.machine(), member.core.committed(), install).await),
+            );
         });
         let response = answered.await.map_err(|_| stopped("this member stops"))??;
         transfer.complete();
-        let (boot, boot_random) = consensus.boot();
+        let (boot, boot_random) = consensus.core.boot();
         let vote = Some(wire::vote_to_wire(&response.vote));
         Ok(Response::new(InstallSnapshotResponse { vote, boot, boot_random }))
     }
@@ -292,15 +296,18 @@ impl Raft for Service {
         let first = first_of(&mut messages, limits::PEER_ANSWER_TIMEOUT).await?;
         let consensus = self.admit(&speaker, first.envelope.as_ref())?.clone();
         let from = first.envelope.map_or(0, |envelope| envelope.from);
-        let traffic = consensus.metrics().peer_traffic(from);
-        let entered =
-            consensus.followers().register().ok_or_else(|| stopped("this member takes no more requests"))?;
+        let traffic = consensus.core.metrics().peer_traffic(from);
+        let entered = consensus
+            .writes
+            .followers()
+            .register()
+            .ok_or_else(|| stopped("this member takes no more requests"))?;
         let (replies, answered) = mpsc::unbounded_channel();
         let (mut unread, gate) = Unread::new();
         // Ends with the follower's stream. Later answers go into a channel without a reader.
         let leader = consensus.clone();
         let PeerTraffic { sent, received, .. } = traffic;
-        consensus.spawn(Task::Job, async move {
+        consensus.core.spawn(Task::Job, async move {
             let mut next = Some(first);
             while let Some(message) = next {
                 received.inc_by(message.encoded_len() as u64);
@@ -311,10 +318,10 @@ impl Raft for Service {
                     let reply = ReplyTo::follower(forwarded.number, replies.clone());
                     if let Some(lease) = forwarded.lease {
                         let question = LeaseQuestion { id: lease.id, renew: lease.renew };
-                        leader.enqueue_question(question, reply);
+                        leader.leases.enqueue_question(question, reply);
                         continue;
                     }
-                    leader.enqueue(forwarded.request, reply).await;
+                    leader.writes.enqueue(forwarded.request, reply).await;
                 }
                 next = messages.message().await.ok().flatten();
             }
@@ -323,8 +330,8 @@ impl Raft for Service {
         let replies = tokio_stream::wrappers::UnboundedReceiverStream::new(answered)
             .map(move |(number, mut proposed)| {
                 if let Ok(applied) = &mut proposed {
-                    consensus.note_awaited(applied.index);
-                    if consensus.is_quarantined() {
+                    consensus.peers.note_awaited(applied.index);
+                    if consensus.core.is_quarantined() {
                         applied.reply = Err(Rejection::Unanswered);
                     }
                 }
@@ -340,7 +347,7 @@ impl Raft for Service {
                 sent.inc_by(replies.iter().map(|reply| reply.encoded_len() as u64).sum());
             });
         let answers = entered.answers(replies).map_ok(move |answer| ForwardResponse {
-            committed: teller.commit_for(NodeId(from)).as_ref().map(wire::log_id_to_wire),
+            committed: teller.reads.commit_for(NodeId(from)).as_ref().map(wire::log_id_to_wire),
             ..answer
         });
         Ok(Response::new(Box::pin(answers)))
@@ -350,16 +357,16 @@ impl Raft for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         Ok(Response::new(ReachResponse {
-            unix_millis: consensus.inner.clock.unix_millis(),
-            boot: consensus.boot().0,
-            statement: consensus.inner.peer_state.statement.to_wire(),
+            unix_millis: consensus.core.clock().unix_millis(),
+            boot: consensus.core.boot().0,
+            statement: consensus.peers.state().statement.to_wire(),
         }))
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        let outcome = match consensus.hash_for_members(message.revision).await {
+        let outcome = match consensus.reads.hash_for_members(message.revision).await {
             Ok(hash) => hash_response::Outcome::Hash(StoreHash {
                 hash: hash.hash,
                 compact_revision: hash.compact_revision,

@@ -11,9 +11,16 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::handle::Consensus;
+use super::backups::Backups;
+use super::core::Core;
+use super::leadership::Leadership;
+use super::log_keeper::LogKeeper;
+use super::membership::Members;
+use super::peers::Peers;
 use super::reclaiming::{Reclaimer, StepRequest};
+use super::space::free_space::FreeSpace;
 use super::space::plan::{self, Settings, Usage};
+use super::writes::Writes;
 use crate::env::files::Space;
 use crate::identity::NodeId;
 use crate::limits::{DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_LOOK_TIMEOUT};
@@ -22,9 +29,21 @@ use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::storage::engine::RoundCost;
 use crate::supervisor::Task;
 
+/// The parts that the task uses.
+pub(super) struct VolumeParts {
+    pub(super) core: Arc<Core>,
+    pub(super) peers: Arc<Peers>,
+    pub(super) free_space: Arc<FreeSpace>,
+    pub(super) writes: Arc<Writes>,
+    pub(super) log_keeper: Arc<LogKeeper>,
+    pub(super) backups: Arc<Backups>,
+    pub(super) members: Arc<Members>,
+    pub(super) leadership: Arc<Leadership>,
+}
+
 /// The state of the task.
 struct Owner {
-    consensus: Consensus,
+    parts: VolumeParts,
     settings: Settings,
     /// Asked between two steps, because the engine may answer only after one.
     cost: Mutex<RoundCost>,
@@ -33,14 +52,19 @@ struct Owner {
 }
 
 /// Runs until consensus ends. `requests` come from compaction.
-pub(super) async fn run(consensus: Consensus, settings: Settings, requests: mpsc::Receiver<StepRequest>) {
-    let owner = Owner { consensus, settings, cost: Mutex::default(), measured: Mutex::new(Ok(())) };
-    tokio::join!(owner.publish_plans(), owner.take_steps(requests), owner.keep_alarm());
+pub(super) async fn run(
+    parts: VolumeParts,
+    settings: Settings,
+    reclaimer: Reclaimer,
+    requests: mpsc::Receiver<StepRequest>,
+) {
+    let owner = Owner { parts, settings, cost: Mutex::default(), measured: Mutex::new(Ok(())) };
+    tokio::join!(owner.publish_plans(), owner.take_steps(reclaimer, requests), owner.keep_alarm());
 }
 
 impl Owner {
     async fn publish_plans(&self) {
-        let (space, metrics) = (self.consensus.free_space(), self.consensus.metrics());
+        let (space, metrics) = (&self.parts.free_space, self.parts.core.metrics());
         let mut abandoned = None;
         loop {
             let before = space.plan();
@@ -56,10 +80,11 @@ impl Owner {
                 None => tracing::info!(free, needed, "the volume has enough room again"),
             }
             // A single measurement may count files that are being removed.
-            let open =
-                (plan.exhausted > 1).then(|| self.consensus.machine().with_state(State::restoring)).flatten();
+            let open = (plan.exhausted > 1)
+                .then(|| self.parts.core.machine().with_state(State::restoring))
+                .flatten();
             if let Some((id, _)) = open.filter(|(id, _)| abandoned.replace(*id) != Some(*id)) {
-                self.consensus.abandon_for_room(id);
+                self.parts.backups.abandon_for_room(id);
             }
             let pause = if plan.is_near { DISK_LOOK_INTERVAL_NEAR } else { DISK_LOOK_INTERVAL };
             // No event announces that another program has taken or freed space.
@@ -69,11 +94,10 @@ impl Owner {
 
     /// Measures the volume. If that fails, its space is unknown.
     async fn measure(&self) -> Usage {
-        let Self { consensus, settings, .. } = self;
-        let (space, machine, snapshots) =
-            (consensus.free_space(), consensus.machine(), consensus.snapshots());
+        let Self { parts, settings, .. } = self;
+        let (space, machine, snapshots) = (&parts.free_space, parts.core.machine(), parts.core.snapshots());
         let (links, other_content) = (snapshots.links(), machine.other_content_bytes());
-        let long_log = consensus.log().bytes().saturating_sub(2 * settings.segment);
+        let long_log = parts.core.log().bytes().saturating_sub(2 * settings.segment);
         let old_copy = if snapshots.is_linked() { 0 } else { snapshots.bytes() };
         let mut usage = Usage {
             proposed: space.proposed.load(Ordering::Relaxed),
@@ -85,17 +109,17 @@ impl Owner {
             // A snapshot in one file needs the room of a copy itself, so nothing can be reclaimed without that room.
             reclaimable: if links { long_log + old_copy } else { 0 },
             cost: *self.cost.lock(),
-            newest_segment: consensus.log().newest_segment_bytes(),
+            newest_segment: parts.core.log().newest_segment_bytes(),
             links,
             is_held: snapshots.is_held(),
             is_compacting: machine.figures().is_compacting(),
-            keeps_log_for_peer: consensus.keeps_log_for_peer(),
+            keeps_log_for_peer: parts.log_keeper.keeps_log_for_peer(),
             has_other_content: other_content > 0,
             restore_waits: space.restore_waits.swap(false, Ordering::Relaxed),
             has_refused_snapshot: snapshots.refused_index() > machine.applied().map(|id| id.index),
         };
         let (store, settings, unmeasured) = (Arc::clone(snapshots), *settings, usage);
-        let measured = consensus.blocking(move || {
+        let measured = parts.core.blocking(move || {
             usage.space = store.files().reserve().space()?;
             // The files are listed only if their sizes can matter.
             if usage.space.free < settings.floor(usage.space.total) + usage.store + long_log + store.bytes() {
@@ -114,17 +138,17 @@ impl Owner {
     }
 
     /// Adjusts the reserve file, and takes the steps that the plan or compaction asks for.
-    async fn take_steps(&self, mut requests: mpsc::Receiver<StepRequest>) {
-        let (consensus, space) = (&self.consensus, self.consensus.free_space());
-        let (duty, mut reclaimer) = (consensus.duty(Task::Space), Reclaimer::new(consensus));
+    async fn take_steps(&self, mut reclaimer: Reclaimer, mut requests: mpsc::Receiver<StepRequest>) {
+        let (parts, space) = (&self.parts, &self.parts.free_space);
+        let duty = parts.core.duty(Task::Space);
         let mut request: Option<StepRequest> = None;
         loop {
-            let engine = consensus.machine().engine().clone();
+            let engine = parts.core.machine().engine().clone();
             // These calls fail only if the member stops.
-            *self.cost.lock() = consensus.blocking(move || engine.round_cost()).await.unwrap_or_default();
+            *self.cost.lock() = parts.core.blocking(move || engine.round_cost()).await.unwrap_or_default();
             let (plan, reserve) = (space.next_plan().await, space.reserve.clone());
             let resized =
-                consensus.blocking(move || reserve.resize(plan.reserve, plan.kept_from_snapshot)).await;
+                parts.core.blocking(move || reserve.resize(plan.reserve, plan.kept_from_snapshot)).await;
             let resized = resized
                 .unwrap_or(Ok(()))
                 .map_err(|error| format!("the reserve file cannot be allocated: {error}"));
@@ -153,17 +177,17 @@ impl Owner {
 
     /// Tells the other voters while this one is short, and once afterwards. Keeps the alarms of volumes current.
     async fn keep_alarm(&self) {
-        let (consensus, space) = (&self.consensus, self.consensus.free_space());
-        let (mine, alarms) = (consensus.id(), || consensus.machine().full_volumes());
+        let (parts, space) = (&self.parts, &self.parts.free_space);
+        let (mine, alarms) = (parts.core.id(), || parts.core.machine().full_volumes());
         let mut was_short = false;
         space.next_plan().await;
         loop {
             let mut others: BTreeSet<NodeId> =
-                consensus.raft().metrics().borrow_watched().membership_config.voter_ids().collect();
+                parts.core.raft().metrics().borrow_watched().membership_config.voter_ids().collect();
             let (is_voter, has_shortage) = (others.remove(&mine), space.is_short());
             let is_short = is_voter && has_shortage;
             let told = others.into_iter().filter(|_| is_short || was_short);
-            let report = join_all(told.map(|id| consensus.ask_condition(id)));
+            let report = join_all(told.map(|id| parts.leadership.ask_condition(id)));
             let decide = async {
                 if !is_short && alarms().contains(&mine) {
                     self.set_alarm(mine, false).await;
@@ -183,11 +207,11 @@ impl Owner {
     /// On the leader: keeps the alarms of the short voters raised while no majority has room. A short voter cannot do that
     /// itself, because it may apply no entries, or miss a peer that the leader reaches.
     async fn decide_alarms(&self) {
-        let (consensus, space) = (&self.consensus, self.consensus.free_space());
-        let Some(seen) = consensus.members_seen() else { return };
+        let (parts, space) = (&self.parts, &self.parts.free_space);
+        let Some(seen) = parts.members.members_seen() else { return };
         let short = space.short_members();
-        let stops_writes = space.stops_writes(&consensus.inner.liveness);
-        let raised: BTreeSet<NodeId> = consensus.machine().full_volumes().into_iter().collect();
+        let stops_writes = space.stops_writes(parts.peers.liveness());
+        let raised: BTreeSet<NodeId> = parts.core.machine().full_volumes().into_iter().collect();
         for member in &short | &raised {
             let answers = seen.answering.contains(&member);
             // A member that answers and has reported nothing disarms its own alarm.
@@ -200,11 +224,11 @@ impl Owner {
 
     async fn set_alarm(&self, member: NodeId, raised: bool) {
         let alarm = Alarm { kind: AlarmKind::NoSpace, member };
-        match self.consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Disk, raised }).await {
+        match self.parts.writes.set_alarm(AlarmCommand { alarm, cause: Cause::Disk, raised }).await {
             Ok(_) if raised => {
-                self.consensus.tell_no_space(format!(
+                self.parts.writes.tell_no_space(format!(
                     "the volume of {} is short of room; the alarm NOSPACE is raised until a majority has room",
-                    self.consensus.name_of(member)
+                    self.parts.core.name_of(member)
                 ));
             }
             Ok(_) => {}

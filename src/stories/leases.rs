@@ -392,7 +392,7 @@ async fn a_checkpoint_that_cannot_commit_delays_a_hand_over_by_its_limit() {
     let leader = cluster.leader().await;
     cluster.others(leader).into_iter().for_each(|follower| cluster.stall_log(follower));
     let (gate, begin) = (cluster.node(leader).gate(), Instant::now());
-    assert!(!gate.consensus().unwrap().hand_over(begin + Duration::from_secs(3), |_| false).await);
+    assert!(!gate.consensus().unwrap().leadership.hand_over(begin + Duration::from_secs(3), |_| false).await);
     let limit = crate::limits::HANDOVER_CHECKPOINT;
     assert_took(begin, limit..=limit + MOMENT);
     cluster.resume_disks();

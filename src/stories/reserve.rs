@@ -61,7 +61,7 @@ async fn compact(cluster: &Cluster) {
         let consensus = cluster.node(member).gate().consensus().cloned().unwrap();
         let is_done = || {
             assert_eq!(cluster.hosts[member].files.debt(), 0, "a write has waited for space");
-            let figures = consensus.machine().figures();
+            let figures = consensus.core.machine().figures();
             figures.compacted == revision && !figures.is_compacting()
         };
         wait_for("the compaction", || is_done().then_some(())).await;
@@ -144,7 +144,7 @@ async fn dead_space_in_the_small_state_does_not_stop_a_round() {
             Permission { access: Access::ReadWrite, key: noise(round, ROLE_BYTES), range_end: "".into() };
         store.role_add("large").await.unwrap();
         store.role_grant_permission("large", large).await.unwrap();
-        consensus.machine().engine().flush().unwrap();
+        consensus.core.machine().engine().flush().unwrap();
         store.role_delete("large").await.unwrap();
     }
     write(&cluster, 3_200, 12, 1_000).await;
@@ -152,7 +152,7 @@ async fn dead_space_in_the_small_state_does_not_stop_a_round() {
     until("the alarm", async || (Kv::put(&store, "more", "v").await == Err(NO_SPACE)).then_some(())).await;
     advance(3 * DISK_LOOK_INTERVAL).await;
     cluster.hosts[0].files.set_free(0);
-    assert!(available(&cluster, 0) < consensus.machine().engine().round_cost().slack);
+    assert!(available(&cluster, 0) < consensus.core.machine().engine().round_cost().slack);
     assert_eq!(Kv::delete_prefix(&store, "k").await, Ok(3_200));
     compact(&cluster).await;
     until("a write", async || Kv::put(&store, "more", "v").await.ok()).await;

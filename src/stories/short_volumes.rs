@@ -74,7 +74,7 @@ async fn a_majority_decides(size: u16) {
     assert!(shortage(&cluster, minority[0]).unwrap().contains("bytes"));
     assert_eq!(shortage(&cluster, last), None);
     let known =
-        |member: usize| cluster.node(member).gate().consensus().unwrap().free_space().short_members().len();
+        |member: usize| cluster.node(member).gate().consensus().unwrap().free_space.short_members().len();
     assert_eq!([known(members[0]), known(last)], [minority.len(); 2]);
 
     leave(&cluster, &[last], LITTLE).await;
@@ -168,10 +168,10 @@ async fn the_leader_refuses_writes_before_it_has_raised_the_alarm() {
     advance(SETTLED).await;
     cluster.hosts[members[2]].files.set_free(0);
     let leader = cluster.node(members[0]).gate().consensus().cloned().unwrap();
-    wait_for("the report", || leader.free_space().short_members().pop_first()).await;
+    wait_for("the report", || leader.free_space.short_members().pop_first()).await;
     let store = cluster.node(members[0]).client();
     assert_eq!(Kv::put(&store, "k", "v").await, Err(Error::Refused(Refusal::NoSpace)));
-    assert!(!leader.machine().is_full());
+    assert!(!leader.core.machine().is_full());
     cluster.rejoin(members[1]);
     cluster.shutdown().await;
 }

@@ -50,7 +50,7 @@ pub(in crate::api) async fn role(
     if let Some((standby, consensus)) = request.standby.zip(api.store.consensus())
         && request.cluster == state.cluster
     {
-        consensus.note_standby(standby, request.standby_revision).await;
+        consensus.backups.note_standby(standby, request.standby_revision).await;
     }
     Ok(grpc::encode(&state))
 }

@@ -68,8 +68,8 @@ impl Health {
             data_outside_claim: size.data_outside_claim,
             disk: self.disk_status(),
             memory: self.memory_status(),
-            quota: self.gate.consensus().and_then(crate::raft::Consensus::quota_status),
-            standby_full: self.gate.consensus().and_then(crate::raft::Consensus::standby_excess),
+            quota: self.gate.consensus().and_then(|consensus| consensus.quota.quota_status()),
+            standby_full: self.gate.consensus().and_then(|consensus| consensus.quota.standby_excess()),
             times: self.gate.consensus().map(timing),
             members: members.into_iter().map(member).collect(),
             location: self.location(position.member.ordinal()),
@@ -77,7 +77,10 @@ impl Health {
             survival: self.survival(),
             links,
             broken_links,
-            followers: self.gate.consensus().map_or_default(crate::raft::Consensus::progress_of_voters),
+            followers: self
+                .gate
+                .consensus()
+                .map_or_default(|consensus| consensus.members.progress_of_voters()),
             lagging_voters,
             certificates: self.disk.metrics.certificates.status(self.now()),
             duties: self.supervisor.duties(),
@@ -93,7 +96,7 @@ impl Health {
                 purged_index: self
                     .gate
                     .consensus()
-                    .and_then(|consensus| Some(consensus.log().purged()?.index)),
+                    .and_then(|consensus| Some(consensus.core.log().purged()?.index)),
                 last_index: position.last_index,
                 committed_index: position.committed_index,
                 applied_index: position.applied_index,
@@ -107,7 +110,7 @@ impl Health {
 
     /// Returns the fields of the status that come from the replicated state. `led` is the term of the leader, if one is known.
     fn cluster_status(&self, led: Option<u64>) -> MemberStatus {
-        let machine = self.gate.consensus().map(crate::raft::Consensus::machine);
+        let machine = self.gate.consensus().map(|consensus| consensus.core.machine());
         let (figures, conditions) =
             machine.map_or_default(|machine| (machine.figures(), machine.conditions()));
         let folder_note = {
@@ -161,7 +164,7 @@ impl Health {
         let of =
             |auth: &Auth| status::Users { enabled: auth.is_enabled(), has_root: auth.user(ROOT).is_some() };
         let consensus = self.gate.consensus().filter(|_| self.gate.is_caught_up());
-        let users = consensus.map(|consensus| consensus.machine().with_state(|state| of(state.auth())));
+        let users = consensus.map(|consensus| consensus.core.machine().with_state(|state| of(state.auth())));
         status::Protection { users, ..self.disk.protection }
     }
 
@@ -189,7 +192,7 @@ impl Health {
 
     /// Returns an alarm with the number that its client gave, unless that names a present or former member.
     fn as_raised(&self, alarm: Alarm) -> Alarm {
-        let cluster = self.gate.consensus().map_or_default(|consensus| consensus.machine().cluster());
+        let cluster = self.gate.consensus().map_or_default(|consensus| consensus.core.machine().cluster());
         match cluster.admissions.get(&alarm.member.ordinal()) {
             Some(newest) if alarm.member <= newest.id => alarm,
             _ => Alarm { member: NodeId(self.gate.member_ids().member(alarm.member)), ..alarm },
@@ -202,7 +205,7 @@ impl Health {
     }
 
     fn is_quarantine(&self, alarm: Alarm) -> bool {
-        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.machine().is_corrupt());
+        let stops_all = self.gate.consensus().is_none_or(|consensus| consensus.core.machine().is_corrupt());
         alarm.kind == AlarmKind::Corrupt && !stops_all
     }
 
@@ -215,7 +218,7 @@ impl Health {
     }
 
     fn memory_status(&self) -> Option<status::MemoryStatus> {
-        let machine = self.gate.consensus()?.machine();
+        let machine = self.gate.consensus()?.core.machine();
         Some(status::MemoryStatus {
             index_bytes: machine.figures().index_bytes,
             index_room_bytes: machine.index_room()?,
@@ -224,7 +227,7 @@ impl Health {
 
     fn disk_status(&self) -> status::DiskStatus {
         let (disk, used) = (self.disk.disk(), self.gate.disk_use());
-        let plan = self.gate.consensus().map_or_default(|consensus| consensus.free_space().plan());
+        let plan = self.gate.consensus().map_or_default(|consensus| consensus.free_space.plan());
         status::DiskStatus {
             is: if self.disk.is_loading() { "being opened".into() } else { disk.what.to_string() },
             lost: matches!(disk.what, What::Lost { .. }),
@@ -232,7 +235,7 @@ impl Health {
             replaced_clusters: disk.supersedes.iter().map(ToString::to_string).collect(),
             node: disk.node_id.to_string(),
             boot: disk.boot.number,
-            state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.machine().file_bytes()),
+            state_bytes: self.gate.consensus().map_or(0, |consensus| consensus.core.machine().file_bytes()),
             log_bytes: used.log,
             snapshot_bytes: used.snapshots,
             free_bytes: plan.watched.map_or(0, |(free, _)| i64::try_from(free).unwrap_or(i64::MAX)),
@@ -250,7 +253,7 @@ fn name_of(member: &MemberInfo) -> String {
 
 /// Returns the measurements and timeouts of a member.
 fn timing(consensus: &crate::raft::Consensus) -> status::Timing {
-    let times = consensus.times();
+    let times = consensus.peers.times();
     let millis = |time: Duration| (time.as_secs_f64() * 1e4).round() / 10.0;
     let peers = times.peers.iter().map(|peer| status::PeerTiming {
         id: peer.id.to_string(),

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use tokio::time::{Instant, timeout};
 
+use super::Backups;
 use super::backup_file::{BackupFile, Pairs, Source};
 use crate::error::Error;
 use crate::identity::ClusterId;
 use crate::limits;
 use crate::mvcc::command::Refusal;
 use crate::raft::adapters::state_machine::wait_applied;
-use crate::raft::handle::Consensus;
 use crate::raft::machine::{Machine, MachineError, damaged_store};
 use crate::raft::snapshot::{Hold, HoldEnded, Store};
 use crate::raft::store::backup::Backup;
@@ -19,38 +19,38 @@ use crate::storage::Snapshots;
 use crate::storage::engine::SMALL_STATE;
 use crate::storage::snapshot::SnapshotFile;
 
-impl Consensus {
+impl Backups {
     /// Makes a backup of the local state for a client.
     pub(crate) async fn backup(&self) -> Result<Backup, Error> {
         let held = timeout(limits::SNAPSHOT_TURN, async {
-            let turn = self.inner.backups.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
+            let turn = self.turns.clone().acquire_owned().await.map_err(|_| Error::Stopped)?;
             self.catch_up_for_backup().await?;
             Ok::<_, Error>((turn, self.hold_present_state().await?))
         });
-        let held = self.inner.cancel.run_until_cancelled(held).await.ok_or(Error::Stopped)?;
+        let held = self.core.stopping().run_until_cancelled(held).await.ok_or(Error::Stopped)?;
         let (turn, hold) = held.map_err(|_| Error::TooManyRequests)??;
         let Some(hold) = hold else { return self.make_pinned_backup(turn).await };
-        let (taken, cluster) = (Instant::now(), self.inner.mine.cluster);
-        let (store, machine) = (self.inner.snapshots.clone(), self.inner.machine.clone());
+        let (taken, cluster) = (Instant::now(), self.core.mine().cluster);
+        let (store, machine) = (self.core.snapshots().clone(), self.core.machine().clone());
         let reader = Reader { store, machine, hold };
         let open = move || {
             let file = reader
                 .checked(reader.hold.step(|| open(reader.store.files(), reader.hold.file(), cluster)))?;
             Ok::<_, Error>((file.revision(), reader.hold.attach(file), reader))
         };
-        let (revision, mut file, mut reader) = self.blocking(open).await??;
+        let (revision, mut file, mut reader) = self.core.blocking(open).await??;
         // In steps, so that the work ends if the client gives up.
         let length = loop {
             let measured;
             let step = move || (reader.checked(file.step(BackupFile::measure)), file, reader);
-            (measured, file, reader) = self.blocking(step).await?;
+            (measured, file, reader) = self.core.blocking(step).await?;
             if let Some(length) = measured? {
                 break length;
             }
         };
         let chunks = Box::new(move || reader.checked(file.step(BackupFile::next_chunk)));
         let mut backup =
-            Backup::of_chunks(chunks, length, self.snapshots().tasks().clone(), revision, Some(turn));
+            Backup::of_chunks(chunks, length, self.core.snapshots().tasks().clone(), revision, Some(turn));
         backup.taken = taken;
         Ok(backup)
     }
@@ -58,14 +58,15 @@ impl Consensus {
     /// Waits until this member has every write that was acknowledged. Without a quorum it cannot know them, and its
     /// state may be the last copy. Fails if it knows them, and does not get them in time.
     async fn catch_up_for_backup(&self) -> Result<(), Error> {
-        let index = if self.leader_is_alive() {
-            self.read_index_until(Instant::now() + limits::REQUEST_TIMEOUT).await
+        let index = if self.peers.leader_is_alive() {
+            self.reads.read_index_until(Instant::now() + limits::REQUEST_TIMEOUT).await
         } else {
             Err(Error::NoLeader)
         };
         match index {
             Ok(index) => {
-                let applied = timeout(limits::REQUEST_TIMEOUT, wait_applied(self.machine(), index)).await;
+                let applied =
+                    timeout(limits::REQUEST_TIMEOUT, wait_applied(self.core.machine(), index)).await;
                 applied.map_err(|_| Error::TimedOut)?
             }
             Err(error) => {
@@ -79,9 +80,9 @@ impl Consensus {
     /// `None` if the volume has no room for it.
     async fn hold_present_state(&self) -> Result<Option<Hold>, Error> {
         // A reader may have seen an entry that `Machine::applied` does not show yet.
-        let applied = self.machine().last_readable_index()?;
-        let newest = || self.snapshots().hold_newest_with(limits::SNAPSHOT_STALL);
-        self.make_snapshot_until(|| newest().filter(|hold| hold.file().id.index >= applied)).await
+        let applied = self.core.machine().last_readable_index()?;
+        let newest = || self.core.snapshots().hold_newest_with(limits::SNAPSHOT_STALL);
+        self.log_keeper.make_snapshot_until(|| newest().filter(|hold| hold.file().id.index >= applied)).await
     }
 }
 

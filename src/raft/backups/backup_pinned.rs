@@ -10,12 +10,12 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::Backups;
 use super::backup_file::BackupFile;
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::State;
 use crate::mvcc::command::Refusal;
-use crate::raft::handle::Consensus;
 use crate::raft::machine::{Machine, MachineError};
 use crate::raft::snapshot::slowest_pass;
 use crate::raft::store::backup::Backup;
@@ -24,34 +24,34 @@ use crate::supervisor::Task;
 /// Time between two checks whether compaction waits.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-impl Consensus {
+impl Backups {
     /// Makes a backup of the present state. `turn` is dropped with it.
     pub(super) async fn make_pinned_backup(&self, turn: OwnedSemaphorePermit) -> Result<Backup, Error> {
-        let (machine, cluster) = (self.machine().clone(), self.inner.mine.cluster);
+        let (machine, cluster) = (self.core.machine().clone(), self.core.mine().cluster);
         let (pin, taken) = (machine.pin_for_backup()?, Instant::now());
-        let file = self.blocking(move || BackupFile::pinned(cluster, pin)).await?;
+        let file = self.core.blocking(move || BackupFile::pinned(cluster, pin)).await?;
         let file = file.map_err(|error| failure(&machine, &error))?;
         let (revision, file, done) = (file.revision(), Arc::new(Mutex::new(file)), CancellationToken::new());
         let reader = Arc::new(Reader {
-            member: self.inner.cancel.clone(),
+            member: self.core.stopping().clone(),
             machine: machine.clone(),
             file: Arc::downgrade(&file),
             _done: done.clone().drop_guard(),
         });
-        self.spawn(Task::Job, async move {
+        self.core.spawn(Task::Job, async move {
             done.run_until_cancelled(wait_until_in_the_way(&machine)).await;
             drop(file);
         });
         // In steps, so that the work ends if the client gives up.
         let length = loop {
             let reader = reader.clone();
-            if let Some(length) = self.blocking(move || reader.step(BackupFile::measure)).await?? {
+            if let Some(length) = self.core.blocking(move || reader.step(BackupFile::measure)).await?? {
                 break length;
             }
         };
         let chunks = Box::new(move || reader.step(BackupFile::next_chunk));
         let mut backup =
-            Backup::of_chunks(chunks, length, self.snapshots().tasks().clone(), revision, Some(turn));
+            Backup::of_chunks(chunks, length, self.core.snapshots().tasks().clone(), revision, Some(turn));
         backup.taken = taken;
         Ok(backup)
     }

@@ -2,11 +2,13 @@
 //! uploads of changes do, so no write waits for it.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use super::Backups;
 use crate::backups::folder::Ledger;
 use crate::backups::folder::piece::{self, Piece};
 use crate::error::Error;
@@ -19,26 +21,25 @@ use crate::mvcc::role::Purpose;
 use crate::proto::changes::Rest;
 use crate::proto::content::Lease;
 use crate::proto::standby::{self as pb, FeedRequest, FeedResponse, RoleState};
-use crate::raft::handle::Consensus;
 use crate::raft::machine::View;
 
-impl Consensus {
+impl Backups {
     /// Returns the role with all that was acknowledged before the call.
     pub(in crate::raft) async fn role(&self) -> Result<RoleState, Error> {
-        self.barrier().await?;
-        self.machine().wait_idle().await;
-        let (cluster, index) = (self.mine().cluster.0, applied_index(self));
-        let full = Some(self.standby_excess().is_some());
-        Ok(RoleState { cluster, index, full, ..self.machine().with_state(role_of) })
+        self.reads.barrier().await?;
+        self.core.machine().wait_idle().await;
+        let (cluster, index) = (self.core.mine().cluster.0, applied_index(self));
+        let full = Some(self.quota.standby_excess().is_some());
+        Ok(RoleState { cluster, index, full, ..self.core.machine().with_state(role_of) })
     }
 
     /// Opens a feed, as `Gate::feed` describes.
     pub(in crate::raft) async fn feed(
-        &self,
+        self: &Arc<Self>,
         by: Principal,
         FeedRequest { after, standby }: FeedRequest,
     ) -> Result<BoxStream<'static, Result<FeedResponse, Error>>, Error> {
-        let machine = self.machine();
+        let machine = self.core.machine();
         machine.wait_idle().await;
         let mut hold = machine.hold_after(0, Instant::now() + limits::PIECE_HOLD);
         let state = self.role().await?;
@@ -57,7 +58,7 @@ impl Consensus {
                 let machine = machine.clone();
                 let step =
                     move || machine.fingerprint_step(&hold, &mut print).map(|done| (done, hold, print));
-                (fingerprint, hold, print) = self.blocking(step).await?.map_err(overtaken)?;
+                (fingerprint, hold, print) = self.core.blocking(step).await?.map_err(overtaken)?;
             }
             (sent, hold) = (after, machine.hold_after(after, Instant::now() + limits::PIECE_HOLD));
         }
@@ -65,27 +66,17 @@ impl Consensus {
             stream::iter([Ok(FeedResponse { state: Some(state), fingerprint, ..FeedResponse::default() })]);
         let Some(standby) = standby else { return Ok(first.boxed()) };
         self.note_standby(standby, sent).await;
-        let (consensus, user, ledger, look) = (self.clone(), by.user, Ledger::default(), Look::default());
-        let feed = Feed {
-            consensus,
-            user,
-            login,
-            standby,
-            content,
-            sent,
-            hold,
-            ledger,
-            look,
-            looked: Instant::now(),
-        };
+        let (backups, user, ledger, look) = (self.clone(), by.user, Ledger::default(), Look::default());
+        let feed =
+            Feed { backups, user, login, standby, content, sent, hold, ledger, look, looked: Instant::now() };
         let next = |mut feed: Feed| async move { Ok(Some((feed.next().await?, feed))) };
         Ok(first.chain(stream::try_unfold(feed, next)).boxed())
     }
 }
 
 /// Returns the index of an entry that the state includes from now on.
-fn applied_index(consensus: &Consensus) -> u64 {
-    consensus.machine().applied().map_or(0, |id| id.index)
+fn applied_index(backups: &Backups) -> u64 {
+    backups.core.machine().applied().map_or(0, |id| id.index)
 }
 
 fn role_of(state: &State) -> RoleState {
@@ -158,7 +149,7 @@ struct Look {
 }
 
 struct Feed {
-    consensus: Consensus,
+    backups: Arc<Backups>,
     user: String,
     login: Login,
     /// Id of the cluster that takes the changes.
@@ -178,14 +169,14 @@ impl Feed {
     async fn next(&mut self) -> Result<FeedResponse, Error> {
         if self.sent >= self.look.revision {
             self.wait_for_change().await?;
-            let (machine, index) = (self.consensus.machine().clone(), applied_index(&self.consensus));
+            let (machine, index) = (self.backups.core.machine().clone(), applied_index(&self.backups));
             self.look = machine.with_state(|state| self.look_at(state, index))?;
             self.looked = Instant::now();
         }
         let mut piece = self.read().await.map_err(overtaken)?;
-        self.consensus.check_quarantine()?;
-        self.consensus.machine().wait_idle().await;
-        self.hold = self.consensus.machine().hold_after(self.sent, self.looked + limits::PIECE_HOLD);
+        self.backups.core.check_quarantine()?;
+        self.backups.core.machine().wait_idle().await;
+        self.hold = self.backups.core.machine().hold_after(self.sent, self.looked + limits::PIECE_HOLD);
         let (look, mut response) = (&mut self.look, FeedResponse::default());
         let mut portion = pb::Portion { compacted: look.compacted.min(self.sent), ..pb::Portion::default() };
         if self.sent >= look.revision {
@@ -201,7 +192,7 @@ impl Feed {
         if self.look.is_last {
             return Err(ended("its user has changed"));
         }
-        let (machine, seen) = (self.consensus.machine(), self.look.index);
+        let (machine, seen) = (self.backups.core.machine(), self.look.index);
         // The pause is the purpose: it gathers changes, and leaves the lock of the state to the writes.
         sleep_until(
             self.looked + limits::FEED_PAUSE + limits::FEED_PAUSE_PER_LEASE * machine.figures().leases as u32,
@@ -212,7 +203,7 @@ impl Feed {
             .await
             .is_err();
         if is_idle {
-            self.consensus.barrier().await?;
+            self.backups.reads.barrier().await?;
         }
         machine.wait_idle().await;
         Ok(())
@@ -248,15 +239,15 @@ impl Feed {
     /// Reads the next changes of keys up to the look.
     async fn read(&mut self) -> Result<Piece, Error> {
         let (machine, content, from, to) =
-            (self.consensus.machine().clone(), self.content, self.sent, self.look.revision);
+            (self.backups.core.machine().clone(), self.content, self.sent, self.look.revision);
         if from >= to {
             return Ok(Piece::default());
         }
-        let step = self.consensus.blocking(move || machine.changes_after(content, from, to)).await??;
+        let step = self.backups.core.blocking(move || machine.changes_after(content, from, to)).await??;
         let changes = piece::changes(step.events);
         if !piece::covers(&changes, from, step.up_to) {
             // Above the compacted revision, this is a skipped deletion. Another feed would end there too.
-            let is_gap = self.consensus.machine().with_state(State::compacted) <= from;
+            let is_gap = self.backups.core.machine().with_state(State::compacted) <= from;
             return Err(if is_gap { Refusal::NotContinued } else { Refusal::Compacted }.into());
         }
         let ids: BTreeSet<i64> = changes.iter().map(|change| change.lease).filter(|id| *id != 0).collect();

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use super::Backups;
 use crate::limits;
 use crate::mvcc::conditions::{ConditionChange, POSITIONS_LEVEL, StandbyPosition};
-use crate::raft::handle::Consensus;
 
 /// Returns whether `now` is worth a log entry.
 fn is_due(recorded: Option<&StandbyPosition>, now: StandbyPosition) -> bool {
@@ -19,13 +19,14 @@ fn is_due(recorded: Option<&StandbyPosition>, now: StandbyPosition) -> bool {
     }
 }
 
-impl Consensus {
+impl Backups {
     /// Notes that the cluster `standby` needs the changes after `revision`. After a failure, its next report does that.
     pub(crate) async fn note_standby(&self, standby: u64, revision: i64) {
-        let now = StandbyPosition { revision, reported: self.inner.clock.unix_millis() };
-        if self.level() >= POSITIONS_LEVEL && is_due(self.machine().conditions().positions.get(&standby), now)
+        let now = StandbyPosition { revision, reported: self.core.clock().unix_millis() };
+        if self.core.level() >= POSITIONS_LEVEL
+            && is_due(self.core.machine().conditions().positions.get(&standby), now)
         {
-            self.change_condition(ConditionChange::Position(standby, now), false).await;
+            self.writes.change_condition(ConditionChange::Position(standby, now), false).await;
         }
     }
 }

@@ -2,46 +2,45 @@
 //! has the backup proposes it in pieces. All members build the new content from them, and change to it at the
 //! last entry.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use prost::Message as _;
 use tokio::time::Instant;
 
+use super::Backups;
 use super::root_keeper::{RootKeeper, present_root};
 use crate::backups;
 use crate::error::Error;
-use crate::identity::NodeId;
 use crate::limits::{self, Threshold};
 use crate::mvcc::auth::Principal;
-use crate::mvcc::cluster::ClusterEvent;
 use crate::mvcc::command::{Command, Refusal, Reply, Request};
 use crate::mvcc::restore::{RestoreCommand, RestoreItem, RestoreMode, digest};
 use crate::mvcc::role::RoleChange;
 use crate::mvcc::{Area, State};
 use crate::proto::content::{Head, Item};
 use crate::raft::codec;
-use crate::raft::handle::Consensus;
 use crate::raft::store::Items;
 use crate::supervisor::{Rounds, Task};
 
-impl Consensus {
+impl Backups {
     /// Replaces the content, as `Gate::restore` describes.
     pub(in crate::raft) async fn restore(
-        &self,
+        self: &Arc<Self>,
         by: Principal,
         mode: RestoreMode,
         head: Head,
         mut items: Items<'_>,
     ) -> Result<(Reply, u64), Error> {
-        self.wait_for_floor(Instant::now() + limits::REQUEST_TIMEOUT).await?;
+        self.core.wait_for_floor(Instant::now() + limits::REQUEST_TIMEOUT).await?;
         // In the other modes the size is that of a file, which may be mostly empty.
         if mode == RestoreMode::Rewrite {
-            self.inner.room.check_quota(head.bytes)?;
+            self.quota.room().check_quota(head.bytes)?;
         }
         // How far values shrink shows only with the pieces.
-        self.check_restore(if self.compresses() { 0 } else { head.bytes }).await?;
-        let root = RootKeeper::new(mode, &head, self.machine().with_state(present_root));
+        self.check_restore(if self.writes.compresses() { 0 } else { head.bytes }).await?;
+        let root = RootKeeper::new(mode, &head, self.core.machine().with_state(present_root));
         let head = Head { auth_enabled: head.auth_enabled || root.keeps(), ..head };
         let mut restore = Restore::begin(self, by, mode, &head, root).await?;
         loop {
@@ -57,7 +56,7 @@ impl Consensus {
 
     /// Refuses a content of `bytes` that is too large for this member's volume. No content exceeds the quota.
     async fn check_restore(&self, bytes: u64) -> Result<(), Error> {
-        self.free_space().check_restore(bytes.min(self.inner.room.quota.unwrap_or(u64::MAX))).await
+        self.free_space.check_restore(bytes.min(self.quota.room().quota.unwrap_or(u64::MAX))).await
     }
 
     /// Ends the following of another store, as `Gate::open_for_writes` describes.
@@ -66,8 +65,9 @@ impl Consensus {
         by: Principal,
         revision: i64,
     ) -> Result<(Reply, u64), Error> {
-        let event =
-            self.content_event("clients may write again: the store does not follow another one any more");
+        let event = self
+            .core
+            .content_event("clients may write again: the store does not follow another one any more");
         self.propose_restore(&by, &RestoreCommand::Open { revision, event }).await
     }
 
@@ -78,45 +78,26 @@ impl Consensus {
         turn: u64,
         change: RoleChange,
     ) -> Result<(), Error> {
-        let event = change.text().map(|text| self.content_event(&text));
+        let event = change.text().map(|text| self.core.content_event(&text));
         self.propose_restore(&by, &RestoreCommand::Role { turn, change: change.into(), event })
             .await
             .map(drop)
     }
 
-    /// Returns an event of this member.
-    pub(crate) fn content_event(&self, text: &str) -> ClusterEvent {
-        let (id, at) = (self.inner.random.next_u64(), self.inner.clock.unix_millis());
-        ClusterEvent::new(id, at, &self.own_name(), text)
-    }
-
-    /// Returns the name of this member; empty while the membership lacks it.
-    pub(crate) fn own_name(&self) -> String {
-        let membership = self.membership().unwrap_or_default();
-        membership.member(self.id()).map_or_else(String::new, |member| member.name.clone())
-    }
-
-    /// Returns the name of a member for people, or its id if it has published no name.
-    pub(crate) fn name_of(&self, id: NodeId) -> String {
-        let membership = self.membership().unwrap_or_default();
-        let named = membership.member(id).filter(|member| !member.name.is_empty());
-        named.map_or_else(|| id.to_string(), |member| member.name.clone())
-    }
-
     /// Abandons a restore that is too large for this member's volume.
-    pub(crate) fn abandon_for_room(&self, id: u64) {
+    pub(crate) fn abandon_for_room(self: &Arc<Self>, id: u64) {
         let text = "a restore is abandoned, because the volume of this member has no room for it";
         tracing::warn!("{text}");
         self.abandon_restore(id);
-        drop(self.tell(text));
+        drop(self.writes.tell(text));
     }
 
     /// Abandons a restore in the background. If this fails, the leader does so when the restore is idle.
-    fn abandon_restore(&self, id: u64) {
-        let consensus = self.clone();
-        self.spawn(Task::Job, async move {
+    fn abandon_restore(self: &Arc<Self>, id: u64) {
+        let backups = self.clone();
+        self.core.spawn(Task::Job, async move {
             let abandon = RestoreCommand::Abandon { id, pieces: u64::MAX };
-            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
+            if let Err(error) = backups.propose_restore(&Principal::member(), &abandon).await {
                 tracing::debug!(%error, "an interrupted restore is still open");
             }
         });
@@ -127,7 +108,7 @@ impl Consensus {
         let deadline = Instant::now() + limits::RESTORE_PATIENCE;
         loop {
             let request = Request::of(by.clone(), Command::Restore(command.clone()));
-            match self.propose(request).await {
+            match self.writes.propose(request).await {
                 // A repeated step changes nothing.
                 Err(error) if may_pass(&error) && Instant::now() < deadline => {
                     tracing::debug!(%error, "a step of a restore is repeated");
@@ -148,7 +129,7 @@ fn may_pass(error: &Error) -> bool {
 
 /// A restore that this member carries out. Dropping it abandons the restore.
 struct Restore<'a> {
-    consensus: &'a Consensus,
+    backups: &'a Arc<Backups>,
     by: Principal,
     id: u64,
     /// Area of the content that it replaces.
@@ -171,23 +152,23 @@ struct Restore<'a> {
 
 impl<'a> Restore<'a> {
     async fn begin(
-        consensus: &'a Consensus,
+        backups: &'a Arc<Backups>,
         by: Principal,
         mode: RestoreMode,
         head: &Head,
         root: RootKeeper,
     ) -> Result<Self, Error> {
         // 0 stands for none.
-        let id = consensus.inner.random.next_u64().max(1);
+        let id = backups.core.random().next_u64().max(1);
         let mut restore = Self {
-            consensus,
+            backups,
             by,
             id,
             replaces: Area::default(),
             items: Vec::new(),
             bytes: 0,
             total: 0,
-            room: consensus.free_space().plan().restorable,
+            room: backups.free_space.plan().restorable,
             pieces: 0,
             digest: 0,
             root,
@@ -195,8 +176,8 @@ impl<'a> Restore<'a> {
             has_ended: false,
         };
         let command = RestoreCommand::Begin { id, mode, head: codec::head_from_content(head) };
-        consensus.propose_restore(&restore.by, &command).await?;
-        restore.replaces = consensus.machine().with_state(State::area);
+        backups.propose_restore(&restore.by, &command).await?;
+        restore.replaces = backups.core.machine().with_state(State::area);
         tracing::info!(revision = head.revision, bytes = head.bytes, "restoring a backup");
         Ok(restore)
     }
@@ -209,7 +190,7 @@ impl<'a> Restore<'a> {
             self.send().await?;
         }
         self.total += backups::counted_bytes(&item);
-        self.consensus.inner.room.check_quota(self.total)?;
+        self.backups.quota.room().check_quota(self.total)?;
         let item = codec::item_from_content(item)
             .map_err(|error| Error::Invalid(format!("the backup cannot be restored: {error}")))?;
         if self.root.admits(&item) {
@@ -225,12 +206,12 @@ impl<'a> Restore<'a> {
     }
 
     async fn send(&mut self) -> Result<(), Error> {
-        let space = self.consensus.free_space();
+        let space = &self.backups.free_space;
         self.room = self.room.max(space.plan().restorable);
-        let staged = self.consensus.machine().with_state(State::staged_stored_bytes);
+        let staged = self.backups.core.machine().with_state(State::staged_stored_bytes);
         let stored = staged + self.bytes as u64;
-        if stored > self.room && self.consensus.compresses() {
-            self.consensus.check_restore(stored).await?;
+        if stored > self.room && self.backups.writes.compresses() {
+            self.backups.check_restore(stored).await?;
         }
         let items = std::mem::take(&mut self.items);
         let command = RestoreCommand::Piece { id: self.id, number: self.pieces, items };
@@ -238,7 +219,7 @@ impl<'a> Restore<'a> {
         loop {
             space.check_piece(self.bytes as u64, staged).await?;
             // The user was checked, and is checked again at the end.
-            let Err(error) = self.consensus.propose_restore(&Principal::member(), &command).await else {
+            let Err(error) = self.backups.propose_restore(&Principal::member(), &command).await else {
                 break;
             };
             // A member that is short of space may be about to reclaim some.
@@ -258,8 +239,8 @@ impl<'a> Restore<'a> {
     async fn explained(&self, error: Error) -> Error {
         let is_abandoned = |state: &State| state.restoring().is_none() && state.area() == self.replaces;
         if error != Refusal::RestoreUnknown.into()
-            || self.consensus.barrier().await.is_err()
-            || !self.consensus.machine().with_state(is_abandoned)
+            || self.backups.reads.barrier().await.is_err()
+            || !self.backups.core.machine().with_state(is_abandoned)
         {
             return error;
         }
@@ -277,15 +258,15 @@ impl<'a> Restore<'a> {
         if !self.items.is_empty() {
             self.send().await?;
         }
-        if self.root.is_outdated(self.consensus.machine().with_state(present_root).as_ref()) {
+        if self.root.is_outdated(self.backups.core.machine().with_state(present_root).as_ref()) {
             let text = "authentication or the password of root has changed during the restore; run it again";
             return Err(Error::Invalid(text.into()));
         }
         let follows = if self.follows { ", and the store follows its origin" } else { "" };
         let text = format!("the content was replaced by a backup of revision {}{follows}", head.revision);
-        let event = self.consensus.content_event(&text);
+        let event = self.backups.core.content_event(&text);
         let command = RestoreCommand::End { id: self.id, pieces: self.pieces, digest: self.digest, event };
-        let ended = match self.consensus.propose_restore(&self.by, &command).await {
+        let ended = match self.backups.propose_restore(&self.by, &command).await {
             Ok(ended) => ended,
             Err(error) => return Err(self.explained(error).await),
         };
@@ -298,21 +279,21 @@ impl<'a> Restore<'a> {
 impl Drop for Restore<'_> {
     fn drop(&mut self) {
         if !self.has_ended {
-            self.consensus.abandon_restore(self.id);
+            self.backups.abandon_restore(self.id);
         }
     }
 }
 
 /// Abandons a restore that gets no more pieces, because its member or its client is gone. Acts while this
 /// member leads.
-pub(in crate::raft) async fn abandon_idle(consensus: Consensus, rounds: Rounds) {
+pub(super) async fn abandon_idle(backups: Arc<Backups>, rounds: Rounds) {
     let mut seen: Option<((u64, u64), Instant)> = None;
     let duty = &rounds.duty;
     loop {
         rounds.wait().await;
         // This check needs no lock of the state, which a long entry holds.
-        let may_be_open = consensus.is_leader() && !consensus.machine().is_settled();
-        let open = may_be_open.then(|| consensus.machine().with_state(State::restoring)).flatten();
+        let may_be_open = backups.core.is_leader() && !backups.core.machine().is_settled();
+        let open = may_be_open.then(|| backups.core.machine().with_state(State::restoring)).flatten();
         let Some(open) = open else {
             seen = None;
             duty.rests(limits::RESTORE_LOOK_INTERVAL);
@@ -324,7 +305,7 @@ pub(in crate::raft) async fn abandon_idle(consensus: Consensus, rounds: Rounds) 
             let (id, pieces) = open;
             tracing::warn!("a restore got no more pieces and is abandoned; the content stays as it was");
             let abandon = RestoreCommand::Abandon { id, pieces };
-            if let Err(error) = consensus.propose_restore(&Principal::member(), &abandon).await {
+            if let Err(error) = backups.propose_restore(&Principal::member(), &abandon).await {
                 tracing::debug!(%error, "the restore is still open; trying again");
                 duty.failed(&error);
                 continue;

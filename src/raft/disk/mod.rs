@@ -4,14 +4,10 @@
 //! * `seed`: the first state of a cluster
 //! * `rebuild`: the state from the newest sound snapshot on this disk
 //! * `repair`: the state from another member
-//! * `marks`: log entries that expose a disk that was rolled back
-//! * `mark_writer`: the leader's task that writes the marks
 //! * `recovery`: the log entries of `setstone recover`
 
-pub(super) mod mark_writer;
-mod marks;
 pub(super) mod open;
 pub(super) mod rebuild;
 pub(super) mod recovery;
-mod repair;
+pub(super) mod repair;
 pub(crate) mod seed;

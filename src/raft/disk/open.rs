@@ -10,7 +10,6 @@ use std::sync::Arc;
 use rustix::io::Errno;
 use tokio::time::Instant;
 
-use super::marks;
 use super::rebuild::{self, NoSource, Source};
 use crate::env::{Env, Tasks};
 use crate::identity::{Level, Lineage, Membership, NodeId};
@@ -20,6 +19,7 @@ use crate::mvcc::cluster::Mark;
 use crate::mvcc::{State, layout};
 use crate::raft::codec;
 use crate::raft::machine::{EngineHistory, IndexCopies, Machine, MachineError, When};
+use crate::raft::membership::marks;
 use crate::raft::snapshot;
 use crate::raft::types::{self, EntryPayload, LogId, StoredMembership};
 use crate::storage::engine::state::{self, EngineKind, OpenedState};

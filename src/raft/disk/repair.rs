@@ -1,11 +1,10 @@
 //! Damage to the state of a running member, and the repair from another member (`docs/design/repair.md`).
 
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::future::join_all;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
 use tonic::Status;
 
 use super::open::Damaged;
@@ -14,16 +13,15 @@ use crate::env::run_blocking;
 use crate::identity::{Member, NodeId};
 use crate::limits;
 use crate::mvcc::alarm::AlarmKind;
-use crate::mvcc::cluster::ClusterCommand;
-use crate::mvcc::command::{Command, Request};
 use crate::proto::peer::Envelope;
 use crate::proto::repairs::repairs_client::RepairsClient;
 use crate::proto::repairs::{OfferStateRequest, StateOffer, StaysRequest};
-use crate::raft::handle::Consensus;
+use crate::raft::core::Core;
+use crate::raft::log_keeper::LogKeeper;
 use crate::raft::messages::boots::Sender;
+use crate::raft::peers::Peers;
 use crate::raft::peers::connections::{Dial, Lane};
 use crate::raft::snapshot;
-use crate::supervisor::Task;
 
 /// Asks a member for a snapshot that holds the entry `at_least`. The member reads all of it first.
 async fn ask(
@@ -61,7 +59,29 @@ impl Damaged {
     }
 }
 
-impl Consensus {
+/// A member's part in repairs: its own turn, and the states that it offers.
+pub(crate) struct Repairer {
+    core: Arc<Core>,
+    peers: Arc<Peers>,
+    log_keeper: Arc<LogKeeper>,
+    /// Whether this member claims the turn to stop for a repair.
+    claims_repair: AtomicBool,
+}
+
+impl Repairer {
+    pub(in crate::raft) fn new(
+        core: &Arc<Core>,
+        peers: &Arc<Peers>,
+        log_keeper: &Arc<LogKeeper>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: core.clone(),
+            peers: peers.clone(),
+            log_keeper: log_keeper.clone(),
+            claims_repair: false.into(),
+        })
+    }
+
     /// Offers a snapshot that holds the entry `at_least` to a damaged member. If the newest one is older, this makes
     /// another, which a later call offers.
     pub(in crate::raft) async fn offer_state(
@@ -69,11 +89,14 @@ impl Consensus {
         peer: NodeId,
         at_least: u64,
     ) -> Result<StateOffer, Status> {
-        let machine = self.machine();
+        let machine = self.core.machine();
         if machine.is_damaged() {
             return Err(Status::unavailable("its state is damaged, too"));
         }
-        if machine.alarms().iter().any(|alarm| alarm.kind == AlarmKind::Corrupt && alarm.member == self.id())
+        if machine
+            .alarms()
+            .iter()
+            .any(|alarm| alarm.kind == AlarmKind::Corrupt && alarm.member == self.core.id())
         {
             return Err(Status::unavailable("its store differs from that of the majority"));
         }
@@ -81,24 +104,24 @@ impl Consensus {
             return Err(Status::unavailable(format!("it has not applied entry {at_least}")));
         }
         // The peer continues the snapshot with its own log, which may have the old writes too.
-        let at_least = at_least.max(self.last_old_write().await.unwrap_or(0));
-        if self.snapshots().newest_index() < Some(at_least) {
-            self.make_snapshot().await;
+        let at_least = at_least.max(self.log_keeper.last_old_write().await.unwrap_or(0));
+        if self.core.snapshots().newest_index() < Some(at_least) {
+            self.log_keeper.make_snapshot().await;
             return Err(Status::unavailable("it is making a snapshot"));
         }
-        snapshot::offer(self.snapshots(), (self.id(), peer), at_least).await
+        snapshot::offer(self.core.snapshots(), (self.core.id(), peer), at_least).await
     }
 
     /// Returns whether the next start can replace a damaged state: from this disk, or from another member.
     pub(crate) async fn has_sound_source(&self) -> bool {
-        let (store, log) = (self.snapshots().clone(), self.log().clone());
+        let (store, log) = (self.core.snapshots().clone(), self.core.log().clone());
         let is_here = move || rebuild::find_source(store.files(), &store.lineage(), &log).is_ok();
-        if run_blocking(&**self.snapshots().tasks(), is_here).await.is_ok_and(|is_here| is_here) {
+        if run_blocking(&**self.core.snapshots().tasks(), is_here).await.is_ok_and(|is_here| is_here) {
             return true;
         }
-        let at_least = self.log().purged().map_or(0, |purged| purged.index);
+        let at_least = self.core.log().purged().map_or(0, |purged| purged.index);
         for member in self.others() {
-            let Ok((channel, envelope)) = self.inner.peers.channel(member) else { continue };
+            let Ok((channel, envelope)) = self.peers.channels().channel(member) else { continue };
             match ask(&mut RepairsClient::new(channel), envelope, at_least).await {
                 Ok(_) => return true,
                 Err(status) => tracing::debug!(%member, %status, "no state is offered"),
@@ -113,21 +136,21 @@ impl Consensus {
     /// the other.
     pub(crate) async fn take_repair_turn(&self, patience: Duration) -> bool {
         // Two members that see each other's claim both give way. They must not meet again.
-        let earlier = self.others().into_iter().filter(|id| *id < self.id()).count();
+        let earlier = self.others().into_iter().filter(|id| *id < self.core.id()).count();
         tokio::time::sleep(limits::REPAIR_STAGGER.saturating_mul(earlier as u32)).await;
         // A claim that is bound to fail would only hold up the others.
         if !self.may_restart(patience).await {
             return false;
         }
-        self.inner.claims_repair.store(true, Ordering::SeqCst);
+        self.claims_repair.store(true, Ordering::SeqCst);
         let has_turn = self.may_restart(patience).await;
-        self.inner.claims_repair.store(has_turn, Ordering::SeqCst);
+        self.claims_repair.store(has_turn, Ordering::SeqCst);
         has_turn
     }
 
     /// Refuses a peer's question if this member is about to stop for a repair.
     pub(in crate::raft) fn check_staying(&self) -> Result<(), Status> {
-        if self.inner.claims_repair.load(Ordering::SeqCst) || self.machine().is_lost() {
+        if self.claims_repair.load(Ordering::SeqCst) || self.core.machine().is_lost() {
             return Err(Status::unavailable("it is about to stop for a repair"));
         }
         Ok(())
@@ -135,41 +158,26 @@ impl Consensus {
 
     /// Returns whether a restart of this member leaves a quorum, or at least no other voter is away.
     async fn may_restart(&self, patience: Duration) -> bool {
-        let Some(membership) = self.membership() else { return false };
+        let Some(membership) = self.core.membership() else { return false };
         let ask = async |voter| {
             let stays = tokio::time::timeout(patience, self.stays(voter)).await;
             (stays != Ok(true)).then_some(voter)
         };
-        let answers = join_all(membership.voters().filter(|voter| *voter != self.id()).map(ask)).await;
+        let answers = join_all(membership.voters().filter(|voter| *voter != self.core.id()).map(ask)).await;
         let away: Vec<NodeId> = answers.into_iter().flatten().collect();
-        away.is_empty() || membership.has_quorum(|voter| voter != self.id() && !away.contains(&voter))
+        away.is_empty() || membership.has_quorum(|voter| voter != self.core.id() && !away.contains(&voter))
     }
 
     /// Returns whether another member runs, and is not about to stop for a repair.
     async fn stays(&self, member: NodeId) -> bool {
-        let Ok((channel, envelope)) = self.inner.peers.channel_in(member, Lane::Heartbeat) else {
+        let Ok((channel, envelope)) = self.peers.channels().channel_in(member, Lane::Heartbeat) else {
             return false;
         };
         RepairsClient::new(channel).stays(StaysRequest { envelope: Some(envelope) }).await.is_ok()
     }
 
-    /// Adds an event to the cluster's log as soon as there is a leader. The result completes when the event is there.
-    pub(crate) fn tell(&self, text: &str) -> oneshot::Receiver<()> {
-        let (consensus, event) = (self.clone(), self.content_event(text));
-        let (stored, waiting) = oneshot::channel();
-        self.spawn(Task::Job, async move {
-            let note = || Request::anonymous(Command::Cluster(ClusterCommand::Note(event.clone())));
-            // An event that is proposed twice is stored once.
-            while consensus.propose_until(note(), Instant::now() + limits::REQUEST_TIMEOUT).await.is_err() {
-                tokio::time::sleep(limits::EVENT_RETRY).await;
-            }
-            let _ = stored.send(());
-        });
-        waiting
-    }
-
     fn others(&self) -> Vec<NodeId> {
-        let ids = self.membership().into_iter().flat_map(|membership| membership.ids());
-        ids.filter(|id| *id != self.id()).collect()
+        let ids = self.core.membership().into_iter().flat_map(|membership| membership.ids());
+        ids.filter(|id| *id != self.core.id()).collect()
     }
 }

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::future::OptionFuture;
@@ -14,10 +15,10 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
+use super::Leadership;
 use super::timers::TURN;
 use crate::identity::NodeId;
 use crate::limits;
-use crate::raft::handle::Consensus;
 use crate::raft::peers::evidence::{LeaderFacts, LeaderProcess, Probe, shows_end};
 use crate::raft::peers::majority::is_majority;
 use crate::raft::types::{self, TypeConfig};
@@ -49,29 +50,30 @@ fn turns_to_wait<L: Ord + Copy>(
 }
 
 /// Looks for evidence whenever the streams of the leader have ended, and campaigns if there is some.
-pub(in crate::raft) async fn run(consensus: Consensus) {
-    let evidence = &consensus.inner.peer_state.evidence;
+pub(super) async fn run(leadership: Arc<Leadership>) {
+    let evidence = &leadership.peers.state().evidence;
     let mut changes = evidence.subscribe();
     while changes.changed().await.is_ok() {
-        let Some((leader, has_ended)) = consensus.investigate(&mut changes).await else { continue };
+        let Some((leader, has_ended)) = leadership.investigate(&mut changes).await else { continue };
         evidence.note_suspect(leader, has_ended);
         if changes.borrow_and_update().ended(leader.term).is_some() {
             tokio::select! {
-                () = consensus.campaign_early(leader) => {}
+                () = leadership.campaign_early(leader) => {}
                 _ = changes.changed() => changes.mark_changed(),
             }
         }
     }
 }
 
-impl Consensus {
+impl Leadership {
     /// Probes a leader without streams, until it returns, is replaced or times out. Returns it if it seems to have ended,
     /// and whether that counts as evidence.
     async fn investigate(&self, changes: &mut watch::Receiver<LeaderFacts>) -> Option<(LeaderProcess, bool)> {
-        let (peers, mut pause) = (&self.inner.peers, limits::PROBE_PAUSE);
+        let (peers, mut pause) = (self.peers.channels(), limits::PROBE_PAUSE);
         loop {
             let facts = *changes.borrow_and_update();
-            let leader = facts.disconnected(self.witnessed_term()).filter(|_| self.leader_is_alive())?;
+            let leader =
+                facts.disconnected(self.core.witnessed_term()).filter(|_| self.peers.leader_is_alive())?;
             let probe = peers.probe(leader).await;
             if probe != Probe::Inconclusive {
                 let earlier = match facts.suspect(Instant::now()).filter(|_| probe == Probe::Refused) {
@@ -81,7 +83,7 @@ impl Consensus {
                     Some(suspect) => Some(peers.probe(suspect).await),
                     None => None,
                 };
-                let is_current = !changes.has_changed().ok()? && self.witnessed_term() == leader.term;
+                let is_current = !changes.has_changed().ok()? && self.core.witnessed_term() == leader.term;
                 return is_current.then(|| (leader, shows_end(probe, earlier)));
             }
             // A process closes its sockets one by one, and nothing announces the last.
@@ -92,15 +94,15 @@ impl Consensus {
 
     /// Asks each voter once for its pre-vote, and campaigns in this member's turn if a majority grants one.
     async fn campaign_early(&self, leader: LeaderProcess) {
-        if self.until_campaign().is_none() || self.shuns_lead() || !self.is_at_floor() {
+        if self.until_campaign().is_none() || self.shuns_lead() || !self.core.is_at_floor() {
             return;
         }
-        let (liveness, mine, begin) = (&self.inner.liveness, self.id(), Instant::now());
-        let voters = self.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+        let (liveness, mine, begin) = (self.peers.liveness(), self.core.id(), Instant::now());
+        let voters = self.core.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
         let others = voters.iter().flatten().filter(|id| ![mine, leader.id].contains(id));
         let mut ballots: BTreeMap<_, _> = others.map(|id| (*id, Ballot::Awaited)).collect();
-        let (term, last) = (leader.term.saturating_add(1), self.log().last().map(types::log_id));
-        let ask = |id| async move { (id, self.inner.peers.early_pre_vote(id, term, last).await) };
+        let (term, last) = (leader.term.saturating_add(1), self.core.log().last().map(types::log_id));
+        let ask = |id| async move { (id, self.peers.channels().early_pre_vote(id, term, last).await) };
         let mut answers: FuturesUnordered<_> = ballots.keys().copied().map(ask).collect();
         let mut won_at = None;
         loop {
@@ -121,17 +123,20 @@ impl Consensus {
             ballots.insert(voter, cast.unwrap_or(Ballot::Failed));
         }
         // After the timeout, the voters take their turns in another order.
-        if self.leader_has_ended() && self.leader_is_alive() && !liveness.last_vote.within(begin.elapsed()) {
+        if self.leader_has_ended()
+            && self.peers.leader_is_alive()
+            && !liveness.last_vote.within(begin.elapsed())
+        {
             tracing::info!(leader = %leader.id, "the leader's process has ended; this member asks for votes");
             liveness.last_vote.note();
             // Fails only when this member stops.
-            let _ = self.raft().trigger().elect(false).await;
+            let _ = self.core.raft().trigger().elect(false).await;
         }
     }
 
     /// Returns whether there is evidence of the leader's end, and this member has voted for no successor.
     fn leader_has_ended(&self) -> bool {
-        self.inner.peer_state.evidence.facts().ended(self.witnessed_term()).is_some()
+        self.peers.state().evidence.facts().ended(self.core.witnessed_term()).is_some()
     }
 
     /// Answers a candidate that has evidence. Waits for this member's own, which may come a little later.
@@ -140,12 +145,12 @@ impl Consensus {
         request: &VoteRequest<TypeConfig>,
     ) -> VoteResponse<TypeConfig> {
         let term = request.vote.leader_id.term.saturating_sub(1);
-        let mut changes = self.inner.peer_state.evidence.subscribe();
+        let mut changes = self.peers.state().evidence.subscribe();
         let evidence = changes.wait_for(|facts| facts.ended(term).is_some());
-        let has_evidence = timeout(self.inner.liveness.election_step(), evidence).await.is_ok();
-        let last = self.log().last().map(types::log_id);
+        let has_evidence = timeout(self.peers.liveness().election_step(), evidence).await.is_ok();
+        let last = self.core.log().last().map(types::log_id);
         let grants = has_evidence && self.leader_has_ended() && request.last_log_id >= last;
-        VoteResponse::new(self.raft().server_metrics().borrow_watched().vote, last, grants)
+        VoteResponse::new(self.core.raft().server_metrics().borrow_watched().vote, last, grants)
     }
 }
 

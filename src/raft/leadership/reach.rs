@@ -11,15 +11,16 @@
 //! another one.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, MissedTickBehavior};
 
+use super::Leadership;
 use crate::identity::NodeId;
 use crate::limits;
-use crate::raft::handle::Consensus;
 use crate::raft::peers::majority::is_majority;
 
 /// Returns whether one of two attempts succeeds within `limit`. The first may fail only because its connection breaks.
@@ -33,57 +34,62 @@ async fn in_two_attempts<F: Future<Output = bool>>(limit: Duration, attempt: imp
 }
 
 /// Returns the leader that this member follows. A new member learns its address only with the first entries.
-fn leader_to_check(consensus: &Consensus) -> Option<NodeId> {
-    consensus.leader().filter(|id| *id != consensus.id() && consensus.inner.peers.address(*id).is_some())
+fn leader_to_check(leadership: &Leadership) -> Option<NodeId> {
+    leadership
+        .core
+        .leader()
+        .filter(|id| *id != leadership.core.id() && leadership.peers.channels().address(*id).is_some())
 }
 
 /// Tries to reach the leader, again and again, while this member follows one.
-pub(in crate::raft) async fn watch_leader(consensus: Consensus) {
+pub(super) async fn watch_leader(leadership: Arc<Leadership>) {
     let mut ticks = tokio::time::interval(limits::REACH_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let (peers, delays) = (&consensus.inner.peers, &consensus.inner.liveness.delays);
+    let (peers, delays) = (leadership.peers.channels(), &leadership.peers.liveness().delays);
     let reach = |leader| in_two_attempts(limits::PEER_ANSWER_TIMEOUT, move || peers.reach(leader, delays));
     loop {
         ticks.tick().await;
         let mut unreached = None;
-        if let Some(leader) = leader_to_check(&consensus) {
-            consensus.inner.unanswered.ask(leader);
+        if let Some(leader) = leader_to_check(&leadership) {
+            leadership.unanswered.ask(leader);
             tokio::select! {
                 biased;
                 is_reached = reach(leader) => unreached = (!is_reached).then_some(leader),
                 // An attempt to reach a former leader must not delay the first one to its successor.
-                true = consensus.wait_for_leader_change(Some(leader)) => ticks.reset_immediately(),
+                true = leadership.core.wait_for_leader_change(Some(leader)) => ticks.reset_immediately(),
             }
         }
         if unreached.is_none() {
-            consensus.inner.unanswered.clear();
+            leadership.unanswered.clear();
         }
-        consensus.inner.cut_off.set(unreached);
+        leadership.cut_off.set(unreached);
     }
 }
 
 /// Tries to reach the leader with a large packet, again and again, while this member follows one.
-pub(in crate::raft) async fn watch_large_packets(consensus: Consensus) {
-    let peers = &consensus.inner.peers;
+pub(super) async fn watch_large_packets(leadership: Arc<Leadership>) {
+    let peers = leadership.peers.channels();
     let reach = |leader| in_two_attempts(limits::REQUEST_TIMEOUT, move || peers.reach_with_large(leader));
     loop {
         // The packets that are lost show no error, so nothing announces the fault.
         tokio::time::sleep(limits::LARGE_REACH_INTERVAL).await;
-        let unreached = match leader_to_check(&consensus) {
+        let unreached = match leader_to_check(&leadership) {
             Some(leader) if reach(leader).await => None,
-            Some(leader) if would_do_better(&consensus, leader).await => Some(leader),
+            Some(leader) if would_do_better(&leadership, leader).await => Some(leader),
             _ => None,
         };
-        consensus.inner.cut_off_for_large.set(unreached);
+        leadership.cut_off_for_large.set(unreached);
     }
 }
 
 /// Returns whether large packets of this member reach a majority without `leader`. If not, a hand-over would cure nothing.
-pub(in crate::raft) async fn would_do_better(consensus: &Consensus, leader: NodeId) -> bool {
-    let voters = consensus.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+pub(in crate::raft) async fn would_do_better(leadership: &Leadership, leader: NodeId) -> bool {
+    let voters =
+        leadership.core.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
     let others: BTreeSet<NodeId> = voters.iter().flatten().copied().filter(|id| *id != leader).collect();
-    let reach =
-        async |id| (id == consensus.id() || consensus.inner.peers.reach_with_large(id).await).then_some(id);
+    let reach = async |id| {
+        (id == leadership.core.id() || leadership.peers.channels().reach_with_large(id).await).then_some(id)
+    };
     let reached = join_all(others.into_iter().map(reach)).await;
     is_majority(&voters, |id| reached.contains(&Some(id)))
 }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use openraft::LogIdOptionExt as _;
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::Leadership;
 use crate::limits;
-use crate::raft::handle::Consensus;
 use crate::raft::peers::majority::is_majority;
 
 /// Time between two checks.
@@ -43,34 +43,34 @@ fn time_on_link(first: u64, all: u64, peers: u64) -> Duration {
 }
 
 /// Checks for a stall whenever this member leads.
-pub(super) async fn run(consensus: &Consensus) {
+pub(super) async fn run(leadership: &Leadership) {
     let mut stall = Stall::default();
-    while consensus.wait_until_leader().await {
+    while leadership.core.wait_until_leader().await {
         // The symptom is that nothing happens.
         tokio::time::sleep(INTERVAL).await;
-        let waiting = consensus.waiting_entry();
+        let waiting = leadership.waiting_entry();
         let time = stall.next(waiting);
-        let is_stalled = waiting.is_some_and(|(_, index, _)| time >= consensus.patience_for(index));
-        let findings = &consensus.inner.findings;
+        let is_stalled = waiting.is_some_and(|(_, index, _)| time >= leadership.patience_for(index));
+        let findings = &leadership.findings;
         findings.send_if_modified(|found| std::mem::replace(&mut found.is_stalled, is_stalled) != is_stalled);
     }
 }
 
-impl Consensus {
+impl Leadership {
     /// Returns for how long the entry with this index may wait for its commit.
     fn patience_for(&self, index: u64) -> Duration {
-        let members = self.raft().metrics().borrow_watched().membership_config.nodes().count() as u64;
-        let (all, later) = (self.log().bytes_from(index), self.log().bytes_from(index + 1));
+        let members = self.core.raft().metrics().borrow_watched().membership_config.nodes().count() as u64;
+        let (all, later) = (self.core.log().bytes_from(index), self.core.log().bytes_from(index + 1));
         let transfer = time_on_link(all.saturating_sub(later), all, members.saturating_sub(1));
-        limits::STALL_TIME + self.inner.liveness.slack() + transfer
+        limits::STALL_TIME + self.peers.liveness().slack() + transfer
     }
 
     /// Returns `None` unless this member leads, and an entry waits for its commit. The peers that answer must be a majority,
     /// because they cannot elect a successor otherwise.
     fn waiting_entry(&self) -> Option<Backlog> {
-        let metrics = self.raft().metrics();
+        let metrics = self.core.raft().metrics();
         let now = metrics.borrow_watched();
-        let answers = |id| id != self.id() && self.inner.liveness.answers(&now, id);
+        let answers = |id| id != self.core.id() && self.peers.liveness().answers(&now, id);
         if !is_majority(now.membership_config.get_joint_config(), answers) {
             return None;
         }

@@ -4,6 +4,7 @@
 //! be both quick on a fast network and patient on a slow one.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use openraft::raft::{VoteRequest, VoteResponse};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, sleep};
 
+use super::Leadership;
 use crate::identity::NodeId;
-use crate::raft::handle::Consensus;
 use crate::raft::peers::majority::is_majority;
 use crate::raft::peers::statement;
 use crate::raft::types::{self, TypeConfig};
@@ -29,22 +30,26 @@ const QUARANTINE_STEPS: u32 = 4;
 const QUIET_TIMEOUTS: u32 = 3;
 
 /// Sends heartbeats whenever this member leads, except in its quiet periods.
-pub(in crate::raft) async fn send_heartbeats(consensus: Consensus, interval: Duration) {
+pub(super) async fn send_heartbeats(leadership: Arc<Leadership>, interval: Duration) {
     let mut ticks = tokio::time::interval(interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let longest = consensus.inner.liveness.longest_timeout();
+    let longest = leadership.peers.liveness().longest_timeout();
     let (mut term, mut had_quorum) = (0, Instant::now());
-    while consensus.wait_until_leader().await {
-        let now = consensus.leader_and_term().1;
-        if std::mem::replace(&mut term, now) != now || consensus.leader_is_alive() {
+    while leadership.core.wait_until_leader().await {
+        let now = leadership.core.leader_and_term().1;
+        if std::mem::replace(&mut term, now) != now || leadership.peers.leader_is_alive() {
             had_quorum = Instant::now();
         }
         let is_quiet = is_quiet(had_quorum.elapsed(), longest);
-        consensus.inner.peer_state.is_quiet.store(is_quiet, Ordering::Relaxed);
+        leadership.peers.state().is_quiet.store(is_quiet, Ordering::Relaxed);
         // The first answers to a new leader take up to one step.
-        let lacks_quorum = had_quorum.elapsed() > consensus.inner.liveness.election_step();
-        consensus.inner.peer_state.statement.note(consensus.id(), consensus.spared_members(), lacks_quorum);
-        if consensus.raft().trigger().heartbeat().await.is_err() {
+        let lacks_quorum = had_quorum.elapsed() > leadership.peers.liveness().election_step();
+        leadership.peers.state().statement.note(
+            leadership.core.id(),
+            leadership.spared_members(),
+            lacks_quorum,
+        );
+        if leadership.core.raft().trigger().heartbeat().await.is_err() {
             return;
         }
         ticks.tick().await;
@@ -62,18 +67,18 @@ fn is_quiet(time: Duration, longest: Duration) -> bool {
 
 /// Notes each change of this member's vote as a step of an election. Announces it, and each change of the leader, which
 /// it also counts and logs.
-pub(in crate::raft) async fn watch_votes(consensus: Consensus, changes: watch::Sender<()>) {
-    let (mut metrics, mut seen) = (consensus.raft().server_metrics(), (None, None));
+pub(super) async fn watch_votes(leadership: Arc<Leadership>, changes: watch::Sender<()>) {
+    let (mut metrics, mut seen) = (leadership.core.raft().server_metrics(), (None, None));
     loop {
         let now = {
             let metrics = metrics.borrow_watched();
             (Some(metrics.vote), metrics.current_leader)
         };
         if now.0 != seen.0 {
-            consensus.inner.liveness.last_vote.note();
+            leadership.peers.liveness().last_vote.note();
         }
         if now.1 != seen.1 {
-            consensus.metrics().leader_changes.inc_by(now.1.is_some().into());
+            leadership.core.metrics().leader_changes.inc_by(now.1.is_some().into());
             let leader = now.1.map_or_else(|| "none".to_owned(), |id| id.to_string());
             tracing::info!(leader, "the leader changed");
         }
@@ -87,12 +92,12 @@ pub(in crate::raft) async fn watch_votes(consensus: Consensus, changes: watch::S
 }
 
 /// Campaigns whenever this member has no leader, and a majority would vote for it. Looks at least every `interval`.
-pub(in crate::raft) async fn hold_elections(consensus: Consensus, interval: Duration) {
-    let is_due = || consensus.until_campaign().is_some_and(|time| time.is_zero());
+pub(super) async fn hold_elections(leadership: Arc<Leadership>, interval: Duration) {
+    let is_due = || leadership.until_campaign().is_some_and(|time| time.is_zero());
     loop {
         while !is_due() {
             // The time changes with each message and each measurement, so nothing announces it.
-            sleep(consensus.until_campaign().map_or(interval, |time| time.min(interval))).await;
+            sleep(leadership.until_campaign().map_or(interval, |time| time.min(interval))).await;
         }
         let superseded = async {
             while is_due() {
@@ -100,17 +105,17 @@ pub(in crate::raft) async fn hold_elections(consensus: Consensus, interval: Dura
             }
         };
         tokio::select! {
-            () = consensus.win_pre_vote() => {}
+            () = leadership.win_pre_vote() => {}
             () = superseded => continue,
         }
-        if consensus.raft().server_metrics().borrow_watched().state.is_candidate() {
+        if leadership.core.raft().server_metrics().borrow_watched().state.is_candidate() {
             // Candidates that wait for the same slow voter win their pre-votes together, and would split the votes again.
-            sleep(Duration::from_millis(consensus.inner.random.next_u64() % TURN.as_millis() as u64)).await;
+            sleep(Duration::from_millis(leadership.core.random().next_u64() % TURN.as_millis() as u64)).await;
         }
         if is_due() {
             tracing::info!("there is no leader; this member asks for votes");
-            consensus.inner.liveness.last_vote.note();
-            if consensus.raft().trigger().elect(false).await.is_err() {
+            leadership.peers.liveness().last_vote.note();
+            if leadership.core.raft().trigger().elect(false).await.is_err() {
                 return;
             }
             // The only voter is due again until openraft reports its campaign.
@@ -124,24 +129,24 @@ fn turn(voters: impl Iterator<Item = NodeId>, mine: NodeId, leader: Option<NodeI
     voters.filter(|id| Some(*id) != leader && *id < mine).count() as u32
 }
 
-impl Consensus {
+impl Leadership {
     /// Returns the members without which a majority answers this leader, and reaches it.
     fn spared_members(&self) -> Vec<NodeId> {
-        let (metrics, inner) = (self.raft().metrics(), &self.inner);
+        let metrics = self.core.raft().metrics();
         let now = metrics.borrow_watched();
-        let peers = || now.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != self.id());
+        let peers = || now.membership_config.nodes().map(|(id, _)| *id).filter(|id| *id != self.core.id());
         let supports =
-            |id: &NodeId| inner.liveness.answers(&now, *id) && !inner.peer_state.unanswered.has(*id);
-        let supporters: Vec<_> = peers().filter(supports).chain([self.id()]).collect();
+            |id: &NodeId| self.peers.liveness().answers(&now, *id) && !self.peers.state().unanswered.has(*id);
+        let supporters: Vec<_> = peers().filter(supports).chain([self.core.id()]).collect();
         statement::spared(now.membership_config.get_joint_config(), peers(), &supporters)
     }
 
     /// Returns the time until this member campaigns if it hears nothing; `None` if it does not. The voters take turns,
     /// because those that start at the same time split the votes.
     pub(in crate::raft) fn until_campaign(&self) -> Option<Duration> {
-        let (liveness, mine) = (&self.inner.liveness, self.id());
+        let (liveness, mine) = (self.peers.liveness(), self.core.id());
         let (leader, state, effective, committed) = {
-            let metrics = self.raft().metrics();
+            let metrics = self.core.raft().metrics();
             let now = metrics.borrow_watched();
             (
                 now.current_leader,
@@ -159,7 +164,7 @@ impl Consensus {
             return Some(Duration::ZERO);
         }
         let mut turn = turn(effective.voter_ids(), mine, leader) * (TURN + liveness.longest_delay());
-        if self.is_quarantined() {
+        if self.core.is_quarantined() {
             // It may have the longest log. Then it must win, and hands over when another voter has its entries.
             turn += QUARANTINE_STEPS * liveness.election_step();
         }
@@ -174,12 +179,12 @@ impl Consensus {
 
     /// Asks the voters again and again, and returns when a majority would vote for this member.
     async fn win_pre_vote(&self) {
-        let voters = self.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
+        let voters = self.core.raft().metrics().borrow_watched().membership_config.get_joint_config().clone();
         let others: BTreeSet<NodeId> =
-            voters.iter().flatten().copied().filter(|id| *id != self.id()).collect();
+            voters.iter().flatten().copied().filter(|id| *id != self.core.id()).collect();
         let mut answers =
             futures::stream::select_all(others.into_iter().map(|id| Box::pin(self.pre_votes_of(id))));
-        let mut granted = BTreeSet::from([self.id()]);
+        let mut granted = BTreeSet::from([self.core.id()]);
         while !is_majority(&voters, |id| granted.contains(&id))
             && let Some((voter, grants)) = answers.next().await
         {
@@ -195,11 +200,12 @@ impl Consensus {
     fn pre_votes_of(&self, voter: NodeId) -> impl Stream<Item = (NodeId, bool)> + '_ {
         futures::stream::unfold(Duration::ZERO, move |pause| async move {
             sleep(pause).await;
-            let term = self.leader_and_term().1.saturating_add(1);
-            let last = self.log().last().map(types::log_id);
-            let answer = self.inner.peers.pre_vote(voter, term, last, &self.inner.liveness.delays).await;
+            let term = self.core.leader_and_term().1.saturating_add(1);
+            let last = self.core.log().last().map(types::log_id);
+            let answer =
+                self.peers.channels().pre_vote(voter, term, last, &self.peers.liveness().delays).await;
             let grants = answer.is_some_and(|answer| answer.vote_granted);
-            Some(((voter, grants), self.inner.liveness.election_min / 2))
+            Some(((voter, grants), self.peers.liveness().election_min / 2))
         })
     }
 
@@ -209,15 +215,15 @@ impl Consensus {
         &self,
         request: &VoteRequest<TypeConfig>,
     ) -> VoteResponse<TypeConfig> {
-        let last = self.log().last().map(types::log_id);
-        let liveness = &self.inner.liveness;
+        let last = self.core.log().last().map(types::log_id);
+        let liveness = self.peers.liveness();
         let grants = liveness.wants_election() && request.last_log_id >= last;
         // On a slow network a candidate may still ask when the next turn begins. Both would win their pre-votes.
-        let goes_first = grants && request.vote.leader_id.voted_for < self.id();
+        let goes_first = grants && request.vote.leader_id.voted_for < self.core.id();
         if goes_first && !liveness.last_yield.within(STEPS_PER_YIELD * liveness.election_step()) {
             liveness.last_yield.note();
         }
-        VoteResponse::new(self.raft().server_metrics().borrow_watched().vote, last, grants)
+        VoteResponse::new(self.core.raft().server_metrics().borrow_watched().vote, last, grants)
     }
 
     /// Prepares a candidate's request for openraft, which refuses it during a leader's lease. That lease is longer than
@@ -225,14 +231,14 @@ impl Consensus {
     /// the lease.
     pub(in crate::raft) fn admit_vote(&self, request: &mut VoteRequest<TypeConfig>, is_transfer: bool) {
         // Also if the suspect has returned since the pre-vote: the candidate's term deposes it anyway.
-        let suspect = self.inner.peer_state.evidence.facts().suspect(Instant::now());
-        let has_no_leader =
-            !self.leader_is_alive() || suspect.is_some_and(|leader| leader.term == self.witnessed_term());
+        let suspect = self.peers.state().evidence.facts().suspect(Instant::now());
+        let has_no_leader = !self.peers.leader_is_alive()
+            || suspect.is_some_and(|leader| leader.term == self.core.witnessed_term());
         if has_no_leader {
-            self.inner.liveness.last_vote.note();
+            self.peers.liveness().last_vote.note();
         }
         if has_no_leader || is_transfer {
-            request.leadership_transfer_from = self.log().vote().map(types::vote);
+            request.leadership_transfer_from = self.core.log().vote().map(types::vote);
         }
     }
 }

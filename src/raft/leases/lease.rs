@@ -9,8 +9,10 @@ use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::Leases;
 use crate::audit::{Action, Subject};
 use crate::budget::Share;
+use crate::env::workers;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -21,11 +23,10 @@ use crate::mvcc::lease::Granted;
 use crate::mvcc::lease::{LeaseCommand, MAX_TTL};
 use crate::raft::adapters::state_machine::wait_applied;
 use crate::raft::callers::CallerKind;
-use crate::raft::handle::{Consensus, full_or_closed};
+use crate::raft::core::full_or_closed;
+use crate::raft::lease_timers::lease_book;
 use crate::raft::lease_timers::lease_queue::CheckpointRequest;
-pub(crate) use crate::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
-use crate::raft::peers::leader::{led_term, wait_for_leader};
-use crate::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
+use crate::raft::lease_timers::lease_queue::{Lead, PendingQuestion};
 use crate::raft::proposals::proposer::ReplyTo;
 use crate::raft::store::LeaseQuestion;
 
@@ -33,7 +34,7 @@ use crate::raft::store::LeaseQuestion;
 /// be asked again.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(1_600);
 
-impl Consensus {
+impl Leases {
     /// Grants a lease for `caller`, in the turn of `share`.
     pub(in crate::raft) async fn grant_for(
         &self,
@@ -43,40 +44,57 @@ impl Consensus {
         ttl: i64,
         share: Option<&Share>,
     ) -> Result<(Reply, u64), Error> {
-        self.write_for(caller, Request::of(by, self.grant_command(id, ttl)?), share).await?.whole().await
+        self.writes
+            .write_for(caller, Request::of(by, self.grant_command(id, ttl)?), share)
+            .await?
+            .whole()
+            .await
     }
 
     /// Returns the command that grants a lease. Replaces an id of 0 by a random one, and a time to live that
     /// is too short by the shortest one. This happens before the command is proposed, so that all members
     /// apply the same.
-    pub(in crate::raft) fn grant_command(&self, id: i64, ttl: i64) -> Result<Command, Error> {
+    fn grant_command(&self, id: i64, ttl: i64) -> Result<Command, Error> {
         if ttl > MAX_TTL {
             return Err(Refusal::LeaseTtlTooLarge.into());
         }
         let mut id = id;
         while id == 0 {
-            id = (self.inner.random.next_u64() >> 1) as i64;
+            id = (self.core.random().next_u64() >> 1) as i64;
         }
         Ok(Command::Lease(LeaseCommand::Grant {
             id,
-            ttl: ttl.max(least_ttl(self.inner.liveness.election_max)),
+            ttl: ttl.max(least_ttl(self.peers.liveness().election_max)),
         }))
+    }
+
+    /// The ids of the leases in the local state. At the leader, the next to expire is the first.
+    pub(crate) fn ids(&self) -> Vec<i64> {
+        let book = workers::lock(&self.book);
+        let now = Instant::now();
+        self.core.machine().with_state(|state| {
+            let book = book
+                .as_ref()
+                .filter(|(epoch, _)| *epoch == lease_book::LeaseEpoch::of(state))
+                .map(|(_, book)| book);
+            lease_book::by_expiry(book, state.leases(), now)
+        })
     }
 
     /// Asks the leader about a lease, and the next leader if that one does not answer, for
     /// [`limits::REQUEST_TIMEOUT`] at most.
     pub(in crate::raft) async fn lifetime(&self, question: LeaseQuestion) -> Result<Lifetime, Error> {
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-        self.wait_for_floor(deadline).await?;
-        let mut slack = self.inner.liveness.slack();
+        self.core.wait_for_floor(deadline).await?;
+        let mut slack = self.peers.liveness().slack();
         loop {
-            let leader = self.route().leader();
+            let leader = self.peers.route().leader();
             let asked = Instant::now();
             let attempt = match leader {
                 Some(leader) => self.ask_lease_at(leader, question, deadline).await,
                 None => Err(Error::NoLeader),
             };
-            let is_forwarded_renewal = question.renew && leader != Some(self.inner.mine.node);
+            let is_forwarded_renewal = question.renew && leader != Some(self.core.id());
             match attempt {
                 Ok(lifetime) if is_forwarded_renewal && is_stale(lifetime, asked.elapsed(), slack) => {
                     // If the next answer is late too, the leader is slow, and a third one would be no better.
@@ -87,7 +105,7 @@ impl Consensus {
                 Err(Error::NoLeader | Error::OutcomeUnknown(_) | Error::TimedOut) => {}
                 result => return result,
             }
-            self.wait_for_another_route(leader, deadline, Error::TimedOut).await?;
+            self.peers.wait_for_another_route(leader, deadline, Error::TimedOut).await?;
         }
     }
 
@@ -99,23 +117,16 @@ impl Consensus {
     ) -> Result<Lifetime, Error> {
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        if leader == self.inner.mine.node {
+        if leader == self.core.id() {
             self.enqueue_question(question, reply);
         } else {
-            let held = self.inner.queues.waiting.enter(limits::LEASE_QUESTION_BYTES)?;
-            let waiting = PendingForward { request: LeaderRequest::Lease(question), reply, _held: held };
-            let forwarded = Forwarded { leader, waiting };
-            self.inner
-                .queues
-                .forwarded_questions
-                .try_send(forwarded)
-                .map_err(|error| full_or_closed(&error))?;
+            self.writes.forward_question(leader, question, reply)?;
         }
         let answer = tokio::select! {
             // A second question to the same leader would only wait behind this one.
             answer = tokio::time::timeout_at(deadline, answer) => answer,
             // A deposed leader may never answer.
-            _ = self.route().wait_for(|now| now != Some(leader)) => return Err(Error::NoLeader),
+            _ = self.peers.route().wait_for(|now| now != Some(leader)) => return Err(Error::NoLeader),
         };
         let applied = match answer {
             Ok(Ok(proposed)) => proposed?,
@@ -123,7 +134,7 @@ impl Consensus {
             Err(_) => return Err(Error::TimedOut),
         };
         if !question.renew {
-            let seen = wait_applied(&self.inner.machine, applied.index);
+            let seen = wait_applied(self.core.machine(), applied.index);
             tokio::time::timeout_at(deadline, seen).await.map_err(|_| Error::TimedOut)??;
         }
         match applied.reply?.outcome {
@@ -136,11 +147,11 @@ impl Consensus {
 
     /// Hands a question to the keeper on this member.
     pub(crate) fn enqueue_question(&self, question: LeaseQuestion, reply: ReplyTo) {
-        if self.is_quarantined() {
+        if self.core.is_quarantined() {
             // The next leader answers.
             return reply.answer(Err(Error::NoLeader));
         }
-        if let Err(error) = self.inner.queues.questions.try_send(PendingQuestion::new(question, reply)) {
+        if let Err(error) = self.questions.try_send(PendingQuestion::new(question, reply)) {
             let refused = full_or_closed(&error);
             let (mpsc::error::TrySendError::Full(asked) | mpsc::error::TrySendError::Closed(asked)) = error;
             asked.refuse(refused);
@@ -152,12 +163,12 @@ impl Consensus {
     ///
     /// # Errors
     /// [`Error::NoLeader`] if this member does not lead; [`Error::TimedOut`] if no quorum answers.
-    pub(crate) async fn confirm_lead(&self) -> Result<Lead, Error> {
+    pub(in crate::raft) async fn confirm_lead(&self) -> Result<Lead, Error> {
         let confirm = async {
-            let id = self.leader_read_index().await?;
-            wait_applied(&self.inner.machine, id.index).await?;
+            let id = self.reads.leader_read_index().await?;
+            wait_applied(self.core.machine(), id.index).await?;
             // No lease ages while its owner cannot renew it.
-            self.floor_reached().await;
+            self.core.floor_reached().await;
             Ok(Lead { term: id.leader_id.term, index: id.index })
         };
         tokio::time::timeout(self.attempt_timeout(), confirm).await.unwrap_or(Err(Error::TimedOut))
@@ -165,34 +176,14 @@ impl Consensus {
 
     /// Returns the time for one confirmation. It may wait for an earlier one.
     fn attempt_timeout(&self) -> Duration {
-        ATTEMPT_TIMEOUT + 2 * self.inner.liveness.slack()
-    }
-
-    /// Waits until this member believes that it leads. Returns false if openraft has ended before.
-    pub(crate) async fn wait_until_leader(&self) -> bool {
-        let mine = self.inner.mine.node;
-        wait_for_leader(self.raft(), |leader| leader == Some(mine)).await
-    }
-
-    /// Waits until this member does not lead `term` any more.
-    pub(crate) async fn wait_until_deposed(&self, term: u64) {
-        let mut changes = self.raft().leader_changes();
-        while self.leads(term) {
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    /// Whether this member believes that it leads `term`.
-    pub(crate) fn leads(&self, term: u64) -> bool {
-        led_term(self.raft(), self.inner.mine.node) == Some(term)
+        ATTEMPT_TIMEOUT + 2 * self.peers.liveness().slack()
     }
 
     /// Lets the keeper record the remaining time of all leases, if it writes checkpoints. Waits for that until the deadline.
     pub(in crate::raft) async fn checkpoint_leases(&self, deadline: Instant) {
-        let Some(keeper) = self.inner.lease_checkpoints.get() else { return };
-        if self.machine().follows() || self.machine().with_state(|state| state.leases().is_empty()) {
+        let Some(keeper) = &self.checkpoints else { return };
+        if self.core.machine().follows() || self.core.machine().with_state(|state| state.leases().is_empty())
+        {
             return;
         }
         let (done, ended) = oneshot::channel();
@@ -202,17 +193,17 @@ impl Consensus {
     }
 
     /// Proposes a decision of the keeper.
-    pub(crate) async fn commit_leases(&self, command: LeaseCommand) -> Result<(), Error> {
+    pub(super) async fn commit_leases(&self, command: LeaseCommand) -> Result<(), Error> {
         let (deadline, expiring) =
             (Instant::now() + limits::REQUEST_TIMEOUT, self.audited_expiries(&command));
         let request = Request::anonymous(Command::Lease(command));
-        let reply = self.propose_until(request, deadline).await.and_then(|applied| Ok(applied.reply?));
-        if let Some(audit) = &self.inner.audit {
+        let reply = self.writes.propose_until(request, deadline).await.and_then(|applied| Ok(applied.reply?));
+        if let Some(audit) = &self.audit {
             let failure = reply.as_ref().err().map(ToString::to_string);
             let result = failure.as_deref().map_or(Ok(reply.as_ref().ok().map(|reply| reply.revision)), Err);
             for (lease, subject) in expiring {
                 // The command of a deposed leader ends no lease.
-                let has_ended = || !self.machine().with_state(|state| exists(state, lease));
+                let has_ended = || !self.core.machine().with_state(|state| exists(state, lease));
                 if reply.as_ref().map_or_else(Error::is_outcome_unknown, |_| has_ended()) {
                     audit.log(Action { user: "", address: "", method: "LeaseExpire", result }, &subject);
                 }
@@ -223,7 +214,7 @@ impl Consensus {
 
     /// Returns the leases that a command ends, each with its keys, if there is an audit log.
     fn audited_expiries(&self, command: &LeaseCommand) -> Vec<((i64, Granted), Subject)> {
-        let (Some(audit), LeaseCommand::Expire { leases, .. }) = (&self.inner.audit, command) else {
+        let (Some(audit), LeaseCommand::Expire { leases, .. }) = (&self.audit, command) else {
             return Vec::new();
         };
         let describe = |state: &State, lease: (i64, Granted)| {
@@ -231,7 +222,9 @@ impl Consensus {
             audit.add_lease_keys(&mut subject, state, lease.0);
             exists(state, lease).then_some((lease, subject))
         };
-        self.machine().with_state(|state| leases.iter().filter_map(|lease| describe(state, *lease)).collect())
+        self.core
+            .machine()
+            .with_state(|state| leases.iter().filter_map(|lease| describe(state, *lease)).collect())
     }
 }
 

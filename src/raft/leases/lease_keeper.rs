@@ -15,17 +15,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::config::Tuning;
+use super::Leases;
 use crate::env::workers;
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::command::{Lifetime, Refusal};
-use crate::mvcc::lease::{Granted, LeaseCommand, Leases};
-use crate::raft::handle::Consensus;
+use crate::mvcc::lease::{Granted, LeaseCommand, Leases as LeaseTable};
 use crate::raft::lease_timers::lease_book::{Answer, LeaseBook, LeaseEpoch};
 use crate::raft::lease_timers::lease_queue::{CheckpointRequest, Lead, PendingQuestion};
 use crate::raft::store::LeaseQuestion;
@@ -42,23 +40,6 @@ const RETRY_FOLLOWING: Duration = Duration::from_secs(1);
 /// The same delay while the CORRUPT alarm is raised, and no lease can end.
 const RETRY_CORRUPT: Duration = Duration::from_secs(1);
 
-/// Starts the keeper of a member. It ends with consensus.
-pub(in crate::raft) fn start(
-    consensus: &Consensus,
-    questions: mpsc::Receiver<PendingQuestion>,
-    tuning: &Tuning,
-) {
-    let book = Arc::clone(&consensus.inner.lease_book);
-    let keeper = Keeper { consensus: consensus.clone(), book, checkpoint: tuning.lease_checkpoint };
-    consensus.spawn(Task::LeaseRenewals, keeper.clone().answer(questions));
-    // One hand-over runs at a time, beside that of a stop.
-    let (ask, requests) = mpsc::channel(2);
-    if keeper.checkpoint.is_some() {
-        consensus.inner.lease_checkpoints.get_or_init(|| ask);
-    }
-    consensus.spawn(Task::LeaseExpiry, keeper.lead(requests));
-}
-
 /// Returns the time until the next checkpoint of a leader that has led for `led`. It doubles up to `interval`, so that
 /// half of every term of more than a second counts for the leases.
 fn checkpoint_step(led: Duration, interval: Duration) -> Duration {
@@ -70,14 +51,6 @@ fn warns_of(leases: usize, since: Option<Duration>) -> bool {
     leases >= limits::MANY_LEASES && since.is_none_or(|since| since >= limits::MANY_LEASES_INTERVAL)
 }
 
-#[derive(Clone)]
-struct Keeper {
-    consensus: Consensus,
-    /// Timers while this member leads, and the epoch of the leases. This lock is taken before that of the state.
-    book: Arc<Mutex<Option<(LeaseEpoch, LeaseBook)>>>,
-    checkpoint: Option<Duration>,
-}
-
 /// A renewal that waits until the checkpoint of its lease is cleared.
 struct PendingRenewal {
     asked: PendingQuestion,
@@ -85,13 +58,13 @@ struct PendingRenewal {
     checkpoint: u32,
 }
 
-impl Keeper {
+impl Leases {
     /// Runs `look` on the timers of `term` and the leases of one state, with the time of their clock. Returns `None`
     /// if this member does not lead in `term`.
-    fn with<T>(&self, term: u64, look: impl FnOnce(&mut LeaseBook, &Leases, Instant) -> T) -> Option<T> {
+    fn with<T>(&self, term: u64, look: impl FnOnce(&mut LeaseBook, &LeaseTable, Instant) -> T) -> Option<T> {
         let mut book = workers::lock(&self.book);
         let (epoch, book) = book.as_mut().filter(|(_, book)| book.term() == term)?;
-        Some(self.consensus.machine().with_state(|state| {
+        Some(self.core.machine().with_state(|state| {
             if *epoch != LeaseEpoch::of(state) {
                 *epoch = LeaseEpoch::of(state);
                 *book = LeaseBook::begin(term, state.leases(), Instant::now());
@@ -103,12 +76,12 @@ impl Keeper {
 
     /// Returns the interval at which a leader with leases checks that it could accept a renewal.
     fn check_interval(&self) -> Duration {
-        self.consensus.inner.liveness.election_min / 2
+        self.peers.liveness().election_min / 2
     }
 
     /// Notes that this member has just confirmed its lead. A confirmation may usually take an election time-out.
     fn note_able(&self, term: u64) {
-        let usual = self.check_interval() + self.consensus.inner.liveness.election_step();
+        let usual = self.check_interval() + self.peers.liveness().election_step();
         // After a change of the term there is nothing to note.
         let _ = self.with(term, |book, _, _| book.note_able(Instant::now(), usual));
     }
@@ -116,11 +89,11 @@ impl Keeper {
     /// Does what a renewal needs, unless one has done it a moment ago.
     async fn check_able(&self, term: u64) {
         let is_recent =
-            |book: &mut LeaseBook, _: &Leases, _| book.able_at().elapsed() < self.check_interval();
+            |book: &mut LeaseBook, _: &LeaseTable, _| book.able_at().elapsed() < self.check_interval();
         if self.with(term, is_recent) != Some(false) {
             return;
         }
-        while self.consensus.confirm_lead().await.is_err() {
+        while self.confirm_lead().await.is_err() {
             // Some errors come at once. The pause prevents a busy loop.
             tokio::time::sleep(RETRY).await;
         }
@@ -130,19 +103,18 @@ impl Keeper {
     /// Starts the timers of a term at its first confirmation, which may be that of a renewal.
     fn begin(&self, Lead { term, .. }: Lead) {
         let mut book = workers::lock(&self.book);
-        if book.as_ref().is_none_or(|(_, book)| book.term() < term) && self.consensus.leads(term) {
-            let begin = |leases: &Leases| LeaseBook::begin(term, leases, Instant::now());
-            *book = Some(
-                self.consensus.machine().with_state(|state| (LeaseEpoch::of(state), begin(state.leases()))),
-            );
+        if book.as_ref().is_none_or(|(_, book)| book.term() < term) && self.core.leads(term) {
+            let begin = |leases: &LeaseTable| LeaseBook::begin(term, leases, Instant::now());
+            *book =
+                Some(self.core.machine().with_state(|state| (LeaseEpoch::of(state), begin(state.leases()))));
         }
     }
 
     /// Keeps the leases whenever this member leads.
-    async fn lead(self, mut requests: mpsc::Receiver<CheckpointRequest>) {
-        while self.consensus.wait_until_leader().await {
-            let confirmed = self.consensus.confirm_lead().await;
-            let Some(lead) = confirmed.ok().filter(|lead| self.consensus.leads(lead.term)) else {
+    pub(super) async fn lead(self: Arc<Self>, mut requests: mpsc::Receiver<CheckpointRequest>) {
+        while self.core.wait_until_leader().await {
+            let confirmed = self.confirm_lead().await;
+            let Some(lead) = confirmed.ok().filter(|lead| self.core.leads(lead.term)) else {
                 // Some errors come at once. The pause prevents a busy loop.
                 tokio::time::sleep(RETRY).await;
                 continue;
@@ -150,7 +122,7 @@ impl Keeper {
             self.begin(lead);
             tokio::select! {
                 () = self.keep(lead.term, &mut requests) => {}
-                () = self.consensus.wait_until_deposed(lead.term) => {}
+                () = self.core.wait_until_deposed(lead.term) => {}
             }
             *workers::lock(&self.book) = None;
         }
@@ -161,9 +133,9 @@ impl Keeper {
     async fn keep(&self, term: u64, requests: &mut mpsc::Receiver<CheckpointRequest>) {
         let (began, mut warned, mut request) = (Instant::now(), None, None);
         let mut next_checkpoint =
-            self.checkpoint.map(|interval| began + checkpoint_step(Duration::ZERO, interval));
+            self.checkpoint_interval.map(|interval| began + checkpoint_step(Duration::ZERO, interval));
         loop {
-            if self.consensus.machine().follows() {
+            if self.core.machine().follows() {
                 tokio::time::sleep(RETRY_FOLLOWING).await;
                 continue;
             }
@@ -174,7 +146,7 @@ impl Keeper {
                 continue;
             }
             self.warn_of_many(&mut warned);
-            let look = |book: &mut LeaseBook, leases: &Leases, now: Instant| {
+            let look = |book: &mut LeaseBook, leases: &LeaseTable, now: Instant| {
                 book.learn(leases, now);
                 (book.due(leases, now), book.next().map(|next| next.saturating_duration_since(now)))
             };
@@ -185,7 +157,7 @@ impl Keeper {
                 self.end(term, due).await;
                 continue;
             }
-            if let (Some(at), Some(interval)) = (next_checkpoint, self.checkpoint)
+            if let (Some(at), Some(interval)) = (next_checkpoint, self.checkpoint_interval)
                 && at <= now
             {
                 let step = checkpoint_step(began.elapsed(), interval);
@@ -198,7 +170,7 @@ impl Keeper {
             tokio::select! {
                 // The next lease expires, or a check or a checkpoint is due.
                 () = tokio::time::sleep_until(until) => {}
-                () = self.consensus.machine().wait_leases_granted() => {}
+                () = self.core.machine().wait_leases_granted() => {}
                 Some(asked) = requests.recv() => request = Some(asked),
             }
         }
@@ -206,7 +178,7 @@ impl Keeper {
 
     /// Warns if the leases near their limit. `warned` is the time of the last warning.
     fn warn_of_many(&self, warned: &mut Option<Instant>) {
-        let leases = self.consensus.machine().with_state(|state| state.leases().len());
+        let leases = self.core.machine().with_state(|state| state.leases().len());
         if warns_of(leases, warned.map(|at| at.elapsed())) {
             *warned = Some(Instant::now());
             tracing::warn!(
@@ -219,16 +191,16 @@ impl Keeper {
 
     /// Proposes the end of leases.
     async fn end(&self, term: u64, due: Vec<(i64, Granted)>) {
-        let corrupt = self.consensus.machine().is_corrupt();
+        let corrupt = self.core.machine().is_corrupt();
         let ended = if corrupt {
             // The command would be refused, and each attempt would add an entry to the log.
             Err(Refusal::Corrupt.into())
         } else {
-            self.consensus.commit_leases(LeaseCommand::Expire { term, leases: due.clone() }).await
+            self.commit_leases(LeaseCommand::Expire { term, leases: due.clone() }).await
         };
         match ended {
             Ok(()) => {
-                self.consensus.metrics().leases_expired.inc_by(due.len() as u64);
+                self.core.metrics().leases_expired.inc_by(due.len() as u64);
             }
             Err(error) => tracing::debug!(%error, "expired leases could not be ended; this will be retried"),
         }
@@ -246,7 +218,7 @@ impl Keeper {
         let is_in_time = || deadline.is_none_or(|deadline| Instant::now() < deadline);
         for remaining in left.chunks(limits::EXPIRE_LEASES).take_while(|_| is_in_time()) {
             let command = LeaseCommand::Checkpoint { term, remaining: remaining.to_vec() };
-            if let Err(error) = self.consensus.commit_leases(command).await {
+            if let Err(error) = self.commit_leases(command).await {
                 tracing::debug!(%error, "the remaining time of leases could not be recorded");
                 break;
             }
@@ -255,11 +227,11 @@ impl Keeper {
     }
 
     /// Answers questions. All waiting questions share one confirmation that this member leads.
-    async fn answer(self, mut questions: mpsc::Receiver<PendingQuestion>) {
+    pub(super) async fn answer(self: Arc<Self>, mut questions: mpsc::Receiver<PendingQuestion>) {
         let mut waiting = Vec::new();
         while questions.recv_many(&mut waiting, limits::BATCH_REQUESTS).await > 0 {
             waiting.retain(|asked| !asked.is_abandoned());
-            match self.consensus.confirm_lead().await {
+            match self.confirm_lead().await {
                 Ok(lead) => self.answer_all(lead, waiting.drain(..)),
                 Err(error) => {
                     for asked in waiting.drain(..) {
@@ -270,12 +242,12 @@ impl Keeper {
         }
     }
 
-    fn answer_all(&self, lead: Lead, waiting: impl Iterator<Item = PendingQuestion>) {
+    fn answer_all(self: &Arc<Self>, lead: Lead, waiting: impl Iterator<Item = PendingQuestion>) {
         self.begin(lead);
         self.note_able(lead.term);
         let mut pending = Vec::new();
         let mut waiting = waiting;
-        let follows = self.consensus.machine().follows();
+        let follows = self.core.machine().follows();
         let _ = self.with(lead.term, |book, leases, now| {
             for asked in waiting.by_ref() {
                 if follows && asked.question.renew {
@@ -300,22 +272,22 @@ impl Keeper {
             asked.refuse(Error::NoLeader);
         }
         if !pending.is_empty() {
-            self.consensus.spawn(Task::LeaseRenewals, self.clone().renew_pending(lead, pending));
+            self.core.spawn(Task::LeaseRenewals, self.clone().renew_pending(lead, pending));
         }
     }
 
     fn count_renewal(&self, question: LeaseQuestion, lifetime: Lifetime) {
         if question.renew && lifetime != Lifetime::UNKNOWN {
-            self.consensus.metrics().store.leases_renewed.inc();
+            self.core.metrics().store.leases_renewed.inc();
         }
     }
 
     /// Clears the checkpoints of leases, then renews them.
-    async fn renew_pending(self, lead: Lead, pending: Vec<PendingRenewal>) {
+    async fn renew_pending(self: Arc<Self>, lead: Lead, pending: Vec<PendingRenewal>) {
         let remaining =
             pending.iter().map(|pending| (pending.asked.question.id, pending.granted, 0)).collect();
         let command = LeaseCommand::Checkpoint { term: lead.term, remaining };
-        let cleared = self.consensus.commit_leases(command).await;
+        let cleared = self.commit_leases(command).await;
         for PendingRenewal { asked, granted, checkpoint } in pending {
             let id = asked.question.id;
             let renewed = self.with(lead.term, |book, leases, now| {

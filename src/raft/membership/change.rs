@@ -3,23 +3,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::join_all;
+use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
-use openraft::{ChangeMembers, Instant as _};
 use tokio::sync::oneshot;
 
+use super::Members;
 use crate::env::simulated::{self, Seen};
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
 use crate::proto::departures::DrainRequest;
 use crate::proto::departures::departures_client::DeparturesClient;
-use crate::raft::handle::Consensus;
-use crate::raft::types::{EntryPayload, LogId, Membership, Metrics, PeerNode, TypeConfig, nodes};
+use crate::raft::peers::liveness::caught_up;
+use crate::raft::types::{EntryPayload, LogId, Membership, PeerNode, TypeConfig, nodes};
 use crate::status::Follower;
 use crate::supervisor::Task;
 
@@ -41,21 +41,21 @@ pub struct MembersSeen {
     pub caught_up: BTreeSet<NodeId>,
 }
 
-impl Consensus {
+impl Members {
     /// Returns what this member knows about the members. `None` if it does not lead, or if no quorum has
     /// answered it within an election time-out.
     pub fn members_seen(&self) -> Option<MembersSeen> {
-        if !self.is_leader() || !self.leader_is_alive() {
+        if !self.core.is_leader() || !self.peers.leader_is_alive() {
             return None;
         }
-        let mine = self.id();
-        let metrics = self.inner.raft.metrics();
+        let mine = self.core.id();
+        let metrics = self.core.raft().metrics();
         let metrics = metrics.borrow_watched();
         // Between its two steps, a joint change is committed and looks like one that an earlier leader has left. A
         // plan to complete it would race with its second step.
-        let is_changing = Arc::strong_count(&self.inner.changing) > 1;
+        let is_changing = !self.changing.is_empty();
         let membership = metrics.membership_config.membership();
-        let (answering, caught_up) = (self.answering(&metrics), caught_up(&metrics));
+        let (answering, caught_up) = (self.peers.answering(&metrics), caught_up(&metrics));
         Some(MembersSeen {
             configs: membership.get_joint_config().clone(),
             members: membership.nodes().map(|(id, _)| *id).collect(),
@@ -70,8 +70,8 @@ impl Consensus {
 
     /// Returns how far each other voter that answers has come. Empty if this member does not lead.
     pub(crate) fn progress_of_voters(&self) -> Vec<Follower> {
-        let receivers = self.snapshots().advancing_receivers(limits::LINK_PATIENCE);
-        let metrics = self.inner.raft.metrics();
+        let receivers = self.core.snapshots().advancing_receivers(limits::LINK_PATIENCE);
+        let metrics = self.core.raft().metrics();
         let metrics = metrics.borrow_watched();
         let votes = |id: &NodeId| metrics.membership_config.voter_ids().any(|voter| voter == *id);
         let follower = |id: NodeId| {
@@ -82,21 +82,16 @@ impl Consensus {
                 receives_snapshot: receivers.contains(&id),
             })
         };
-        self.answering(&metrics).filter(|id| *id != self.id() && votes(id)).filter_map(follower).collect()
-    }
-
-    /// The peers that have answered this leader within their timeouts.
-    pub(in crate::raft) fn answering<'a>(
-        &'a self,
-        metrics: &'a Metrics,
-    ) -> impl Iterator<Item = NodeId> + 'a {
-        let peers = metrics.heartbeat.iter().flat_map(BTreeMap::keys).copied();
-        peers.filter(|id| self.inner.liveness.answers(metrics, *id))
+        self.peers
+            .answering(&metrics)
+            .filter(|id| *id != self.core.id() && votes(id))
+            .filter_map(follower)
+            .collect()
     }
 
     /// Starts the first election of a cluster whose first state only this member holds (`seed`).
     pub(crate) async fn campaign(&self) -> Result<(), Error> {
-        let started = self.inner.raft.trigger().elect(false).await;
+        let started = self.core.raft().trigger().elect(false).await;
         started.map_err(|error| Error::Start(format!("the first election did not start: {error}")))
     }
 
@@ -115,8 +110,12 @@ impl Consensus {
     /// them.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`].
-    pub async fn set_voters(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+    /// As [`Members::add_learner`].
+    pub async fn set_voters(
+        self: &Arc<Self>,
+        voters: BTreeSet<NodeId>,
+        seen: &MembersSeen,
+    ) -> Result<(), Error> {
         let before: BTreeSet<_> = seen.configs.iter().flatten().copied().collect();
         self.remove(&before - &voters, ChangeMembers::ReplaceAllVoters(voters), seen).await
     }
@@ -125,28 +124,35 @@ impl Consensus {
     /// as learners.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`].
+    /// As [`Members::add_learner`].
     pub async fn demote_others(&self, voters: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
         self.change(ChangeMembers::ReplaceAllVoters(voters), true, seen).await
     }
 
     /// Tells the simulator about the next voters.
     fn report_voters(&self, voters: &BTreeSet<NodeId>) {
-        simulated::tell(|| Seen::Votes { node: self.id().0, voters: voters.iter().map(|id| id.0).collect() });
+        simulated::tell(|| Seen::Votes {
+            node: self.core.id().0,
+            voters: voters.iter().map(|id| id.0).collect(),
+        });
     }
 
     /// Removes learners.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`].
-    pub async fn remove_learners(&self, ids: BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
+    /// As [`Members::add_learner`].
+    pub async fn remove_learners(
+        self: &Arc<Self>,
+        ids: BTreeSet<NodeId>,
+        seen: &MembersSeen,
+    ) -> Result<(), Error> {
         self.remove(ids.clone(), ChangeMembers::RemoveNodes(ids), seen).await
     }
 
     /// Changes the name, address and URLs of a member.
     ///
     /// # Errors
-    /// As [`Consensus::add_learner`], and if `id` is not a member.
+    /// As [`Members::add_learner`], and if `id` is not a member.
     pub async fn describe(&self, id: NodeId, node: PeerNode, seen: &MembersSeen) -> Result<(), Error> {
         if !seen.members.contains(&id) {
             return Err(Error::Invalid(format!("{id} is not a member")));
@@ -157,12 +163,12 @@ impl Consensus {
     /// Drains members, and makes the change that removes them, unless the facts that allowed it have changed meanwhile. A
     /// drain cannot be undone, so this continues if the caller gives up.
     async fn remove(
-        &self,
+        self: &Arc<Self>,
         leaving: BTreeSet<NodeId>,
         change: ChangeMembers<NodeId, Arc<PeerNode>>,
         seen: &MembersSeen,
     ) -> Result<(), Error> {
-        let (changing, admissions) = (Arc::clone(&self.inner.changing), self.admissions());
+        let (changing, admissions) = (self.changing.token(), self.admissions());
         let (this, seen) = (self.clone(), seen.clone());
         let removal = async move {
             this.drain(&leaving, &seen).await?;
@@ -174,7 +180,7 @@ impl Consensus {
             this.change(change, false, &seen).await
         };
         let (report, outcome) = oneshot::channel();
-        self.spawn(Task::Job, async move {
+        self.core.spawn(Task::Job, async move {
             let removed = tokio::time::timeout(limits::MEMBERSHIP_CHANGE_TIMEOUT, removal).await;
             drop(changing);
             report.send(removed.unwrap_or(Err(Error::TimedOut))).ok();
@@ -184,7 +190,7 @@ impl Consensus {
 
     /// Lets members finish the calls of their clients, which they could not do after their removal.
     async fn drain(&self, leaving: &BTreeSet<NodeId>, seen: &MembersSeen) -> Result<(), Error> {
-        let liveness = &self.inner.liveness;
+        let liveness = self.peers.liveness();
         let first_answers = liveness.last_vote.left_of(liveness.election_max + liveness.slack());
         if !first_answers.is_zero() && !leaving.is_subset(&seen.answering) {
             // A new leader has heard only from a majority, which may lack its predecessor.
@@ -198,7 +204,7 @@ impl Consensus {
     }
 
     async fn request_drain(&self, member: NodeId) {
-        if let Ok((channel, envelope)) = self.inner.peers.channel(member) {
+        if let Ok((channel, envelope)) = self.peers.channels().channel(member) {
             DeparturesClient::new(channel).drain(DrainRequest { envelope: Some(envelope) }).await.ok();
         }
     }
@@ -209,12 +215,12 @@ impl Consensus {
         retain: bool,
         seen: &MembersSeen,
     ) -> Result<(), Error> {
-        let _changing = Arc::clone(&self.inner.changing);
+        let _changing = self.changing.token();
         if let ChangeMembers::ReplaceAllVoters(voters) = &change {
             self.report_voters(voters);
         }
         let follows = |at| [Precondition::LastMembershipLogId { last_membership_log_id: at }];
-        let (raft, mut at) = (&self.inner.raft, seen.at);
+        let (raft, mut at) = (self.core.raft(), seen.at);
         // openraft skips the joint step where the quorums intersect. `tests/membership_model` checks starts and
         // recoveries only with that step.
         if let ChangeMembers::ReplaceAllVoters(voters) = &change
@@ -230,20 +236,6 @@ impl Consensus {
         }
         raft.change_membership_if(change, retain, follows(at)).await.map(drop).map_err(change_error)
     }
-}
-
-/// The peers that have answered this leader within `time`.
-pub(in crate::raft) fn heard_within(metrics: &Metrics, time: Duration) -> impl Iterator<Item = NodeId> + '_ {
-    let heard = metrics.heartbeat.iter().flatten();
-    heard.filter(move |(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < time)).map(|(id, _)| *id)
-}
-
-/// The peers that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, each with the index of its last entry.
-pub(in crate::raft) fn caught_up(metrics: &Metrics) -> impl Iterator<Item = (NodeId, u64)> + '_ {
-    let least = metrics.last_log_index.unwrap_or(0).saturating_sub(limits::CAUGHT_UP_ENTRIES);
-    let matched = metrics.replication.iter().flatten();
-    let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
-    matched.filter(move |(_, index)| *index >= least)
 }
 
 fn change_error(error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> Error {

@@ -3,23 +3,24 @@
 //! The leader records why the level does not rise yet, so that `setstone status` can show it at any member.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::MutexGuard;
 use tokio::time::Instant;
 
+use super::Members;
 use crate::error::Error;
 use crate::identity::{Level, NodeId};
 use crate::limits;
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::{Command, Request};
 use crate::mvcc::conditions::{ConditionChange, HeldLevel};
-use crate::raft::handle::Consensus;
 use crate::raft::messages::peer_levels::TooOld;
 use crate::supervisor::Rounds;
 
 /// Time between two checks of the leader whether the level can rise.
-pub(in crate::raft) const INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// Least time between two events about the level. A member that comes and goes must not fill the event log.
 const EVENT_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum size of a reason. It leaves room for the other words of its event, so that it is read back as it was written.
@@ -105,13 +106,13 @@ impl Delay {
 
 /// Raises the level while this member leads, after all members have answered and been able to read the higher one for
 /// `length`, without a restart. Until then, an operator can take each of them back to the previous version.
-pub(in crate::raft) async fn run(consensus: Consensus, length: Duration, rounds: Rounds) {
+pub(super) async fn run(members: Arc<Members>, length: Duration, rounds: Rounds) {
     let (mut delay, mut next_event) = (None, Instant::now());
     let duty = &rounds.duty;
     loop {
         rounds.wait().await;
         let (before, now) = (delay.take(), Instant::now());
-        let Some(readers) = consensus.readers() else {
+        let Some(readers) = members.readers() else {
             duty.rests(INTERVAL);
             continue;
         };
@@ -120,14 +121,14 @@ pub(in crate::raft) async fn run(consensus: Consensus, length: Duration, rounds:
         let delay = delay.insert(Delay::after(before, readers, now));
         match delay.decide(length, now) {
             Ok(level) => {
-                if let Err(error) = consensus.raise_level(level).await {
+                if let Err(error) = members.raise_level(level).await {
                     tracing::debug!(%error, "the level was not raised; trying again");
                     duty.failed(&error);
                     continue;
                 }
             }
             Err(reason) if !is_first && now >= next_event => {
-                if consensus.tell_held_level(delay.readers.term, &reason).await {
+                if members.tell_held_level(delay.readers.term, &reason).await {
                     next_event = now + EVENT_PAUSE;
                 }
             }
@@ -137,26 +138,31 @@ pub(in crate::raft) async fn run(consensus: Consensus, length: Duration, rounds:
     }
 }
 
-impl Consensus {
+impl Members {
     /// Returns `None` if this member does not lead, is below the floor, reads no more than the cluster uses, or
     /// changes the membership.
     fn readers(&self) -> Option<Readers> {
-        let level = Some(self.level()).filter(|level| self.is_at_floor() && *level < self.reads())?;
+        let level = Some(self.core.level())
+            .filter(|level| self.core.is_at_floor() && *level < self.core.newest_level())?;
         let seen = self.members_seen().filter(|seen| seen.committed && seen.configs.len() == 1)?;
-        let (membership, boots) = (self.membership()?, self.boots().seen());
+        let (membership, boots) = (self.core.membership()?, self.peers.boots().seen());
         let reader = |id: NodeId| {
             let name = membership.member(id).map(|member| &member.name).filter(|name| !name.is_empty());
             let boot = boots.get(&id).map(|(boot, _)| *boot);
-            let levels = &self.inner.peer_state.levels;
+            let levels = &self.peers.state().levels;
             Reader {
                 name: name.map_or_else(|| id.to_string(), String::clone),
                 answers: seen.answering.contains(&id),
                 boot,
-                reads: if id == self.id() { Some(self.reads()) } else { levels.of(id, boot, level) },
+                reads: if id == self.core.id() {
+                    Some(self.core.newest_level())
+                } else {
+                    levels.of(id, boot, level)
+                },
             }
         };
         let members = seen.members.iter().map(|id| (*id, reader(*id))).collect();
-        Some(Readers { term: self.leader_and_term().1, level, members })
+        Some(Readers { term: self.core.leader_and_term().1, level, members })
     }
 
     /// The level to which this leader can raise the cluster; `None` if it does not lead, if a member does not answer,
@@ -168,37 +174,28 @@ impl Consensus {
     /// Records why the level does not rise, unless that is known. Returns whether it tried.
     async fn tell_held_level(&self, term: u64, reason: &str) -> bool {
         let reason = reason.get(..reason.floor_char_boundary(REASON_BYTES)).unwrap_or_default();
-        if self.machine().conditions().level_held_back(term) == Some(reason) {
+        if self.core.machine().conditions().level_held_back(term) == Some(reason) {
             return false;
         }
         tracing::info!(reason, "the level of the cluster is held back");
-        self.change_condition(ConditionChange::HoldLevel(HeldLevel { term, reason: reason.into() }), true)
+        self.writes
+            .change_condition(ConditionChange::HoldLevel(HeldLevel { term, reason: reason.into() }), true)
             .await;
         true
     }
 
-    /// Proposes a member's change of a condition once. `is_news` adds an event. The caller tries again while the
-    /// conditions differ from what it knows.
-    pub(crate) async fn change_condition(&self, change: ConditionChange, is_news: bool) {
-        let event = change.text().filter(|_| is_news).map(|text| self.content_event(&text));
-        let command = ClusterCommand::Condition(change.into(), event);
-        let request = Request::anonymous(Command::Cluster(command));
-        if let Err(error) = self.propose_until(request, Instant::now() + limits::REQUEST_TIMEOUT).await {
-            tracing::debug!(%error, "a condition of the cluster was not recorded");
-        }
-    }
-
     /// Raises the level of the cluster. No member is admitted at the same time, because it might read less.
     async fn raise_level(&self, level: Level) -> Result<(), Error> {
-        let _alone = self.inner.admitting.lock().await;
+        let _alone = self.admitting.lock().await;
         if self.next_level() != Some(level) {
             return Ok(());
         }
-        let event =
-            self.content_event(&format!("all members read {level}, and older versions cannot join any more"));
+        let event = self
+            .core
+            .content_event(&format!("all members read {level}, and older versions cannot join any more"));
         let command = Command::Cluster(ClusterCommand::RaiseLevel { level, event });
         let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-        self.propose_until(Request::anonymous(command), deadline).await?;
+        self.writes.propose_until(Request::anonymous(command), deadline).await?;
         tracing::info!(%level, "the level of the cluster was raised");
         Ok(())
     }
@@ -209,8 +206,8 @@ impl Consensus {
     /// # Errors
     /// [`TooOld`] if that is below the level of the cluster, or below the floor.
     pub(crate) async fn admitting(&self, reads: Level) -> Result<MutexGuard<'_, ()>, TooOld> {
-        let alone = self.inner.admitting.lock().await;
-        TooOld::check(reads, self.level()).map(|()| alone)
+        let alone = self.admitting.lock().await;
+        TooOld::check(reads, self.core.level()).map(|()| alone)
     }
 }
 

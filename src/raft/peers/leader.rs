@@ -2,12 +2,19 @@
 
 use std::time::Duration;
 
-use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::identity::NodeId;
-use crate::raft::types::Raft;
+
+/// The leader that a member hears, or is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum KnownLeader {
+    #[default]
+    None,
+    WithoutQuorum,
+    WithQuorum,
+}
 
 /// Time of the last message that this follower accepted from its leader. openraft's `current_leader` does not
 /// tell: with pre-vote, it still names a dead leader after the election time-out.
@@ -72,24 +79,6 @@ impl Unanswered {
     pub(crate) fn by(&self, leader: NodeId) -> Option<Duration> {
         self.0.lock().filter(|(asked, _)| *asked == leader).map(|(_, since)| since.elapsed())
     }
-}
-
-/// Waits until `holds` is true for the current leader. Returns false if consensus has ended before.
-pub(in crate::raft) async fn wait_for_leader(raft: &Raft, holds: impl Fn(Option<NodeId>) -> bool) -> bool {
-    let mut changes = raft.leader_changes();
-    while !holds(raft.server_metrics().borrow_watched().current_leader) {
-        if changes.changed().await.is_err() {
-            return false;
-        }
-    }
-    true
-}
-
-/// The term in which this member leads, as far as it knows.
-pub(in crate::raft) fn led_term(raft: &Raft, mine: NodeId) -> Option<u64> {
-    let metrics = raft.server_metrics();
-    let metrics = metrics.borrow_watched();
-    (metrics.current_leader == Some(mine)).then_some(metrics.vote.leader_id.term)
 }
 
 #[cfg(test)]

@@ -7,11 +7,12 @@ use std::time::Duration;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 
-use super::leader::{LastContact, led_term};
+use super::leader::LastContact;
 use super::peer_state::Delays;
 use super::route::Route;
 use crate::identity::NodeId;
 use crate::limits;
+use crate::raft::core::led_term;
 use crate::raft::peers::majority::is_majority;
 use crate::raft::types::{Metrics, Raft};
 use crate::storage::Log;
@@ -146,6 +147,20 @@ impl Liveness {
     pub(in crate::raft) fn wants_election(&self) -> bool {
         !self.leader_is_alive() && !self.last_vote.within(self.election_step())
     }
+}
+
+/// The peers that have answered this leader within `time`.
+pub(in crate::raft) fn heard_within(metrics: &Metrics, time: Duration) -> impl Iterator<Item = NodeId> + '_ {
+    let heard = metrics.heartbeat.iter().flatten();
+    heard.filter(move |(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < time)).map(|(id, _)| *id)
+}
+
+/// The peers that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, each with the index of its last entry.
+pub(in crate::raft) fn caught_up(metrics: &Metrics) -> impl Iterator<Item = (NodeId, u64)> + '_ {
+    let least = metrics.last_log_index.unwrap_or(0).saturating_sub(limits::CAUGHT_UP_ENTRIES);
+    let matched = metrics.replication.iter().flatten();
+    let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
+    matched.filter(move |(_, index)| *index >= least)
 }
 
 #[cfg(test)]

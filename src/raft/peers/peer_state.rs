@@ -22,7 +22,7 @@ use crate::raft::migrations::OldWrites;
 pub(crate) struct PeerState {
     /// Index of the last entry that was appended to this member's log.
     pub(crate) appended: watch::Sender<u64>,
-    /// Index of the last entry that `housekeeping` has decided to cut off the log. It only rises.
+    /// Index of the last entry that `log_keeper` has decided to cut off the log. It only rises.
     pub(crate) cut: watch::Sender<Option<u64>>,
     /// The writes that a peer must get in a snapshot.
     pub(crate) old_writes: OldWrites,

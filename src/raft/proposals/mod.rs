@@ -1,4 +1,4 @@
-//! The way of a write into a log entry. `Consensus` holds these queues, and `writes` and `leases` fill them.
+//! The way of a write into a log entry. `Writes` owns these queues.
 //!
 //! * `forward`: requests that a follower forwards to the leader
 //! * `proposer`: group commit on the leader; `pace`: when it makes the next entry

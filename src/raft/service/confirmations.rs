@@ -15,7 +15,7 @@ use crate::proto::confirmations::confirmations_server::{Confirmations, Confirmat
 use crate::proto::confirmations::{TermRequest, TermResponse};
 use crate::proto::peer::{AppendRequest, AppendResponse, LogId, ReadIndexRequest, ReadIndexResponse};
 use crate::raft::adapters::log_store::durable;
-use crate::raft::handle::Consensus;
+use crate::raft::member::Consensus;
 use crate::raft::messages::wire::{self, Appended};
 use crate::raft::types::{self, TypeConfig};
 
@@ -27,9 +27,13 @@ async fn take_heartbeat(
     consensus: &Consensus,
     request: AppendEntriesRequest<TypeConfig>,
 ) -> Result<Appended, Status> {
-    let (log, vote, prev, is_empty) =
-        (consensus.log(), types::stored_vote(&request.vote), request.prev_log_id, request.entries.is_empty());
-    let mut answer = std::pin::pin!(consensus.raft().append_entries(request));
+    let (log, vote, prev, is_empty) = (
+        consensus.core.log(),
+        types::stored_vote(&request.vote),
+        request.prev_log_id,
+        request.entries.is_empty(),
+    );
+    let mut answer = std::pin::pin!(consensus.core.raft().append_entries(request));
     let answer = match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
         Ok(answer) => answer,
         Err(_) if is_empty && log.vote() == Some(vote) && !log.disk_times().pending.is_zero() => Ok(Ok(prev)),
@@ -53,22 +57,22 @@ impl Service {
     ) -> Result<AppendResponse, Status> {
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let from = message.envelope.map_or(0, |envelope| envelope.from);
-        let traffic = consensus.metrics().peer_traffic(from);
+        let traffic = consensus.core.metrics().peer_traffic(from);
         traffic.received.inc_by(message.encoded_len() as u64);
         let leader = NodeId(from);
         let (cut_off, is_unanswered) =
-            (consensus.is_cut_off_from(leader), consensus.is_unanswered_by(leader));
+            (consensus.leadership.is_cut_off_from(leader), consensus.leadership.is_unanswered_by(leader));
         let spared = message.spared.iter().copied().map(NodeId).collect();
         let lacks_quorum = message.lacks_quorum;
-        let _answering = consensus.inner.answering_heartbeat.clone();
+        let _answering = consensus.leadership.begin_heartbeat();
         let request = wire::append_from_wire(message).map_err(|error| malformed(&error))?;
         let response = take_heartbeat(consensus, request).await?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
-            consensus.note_leader();
-            consensus.inner.peer_state.statement.note(leader, spared, lacks_quorum);
+            consensus.peers.note_leader();
+            consensus.peers.state().statement.note(leader, spared, lacks_quorum);
         }
         let answer = wire::appended_to_wire(&response);
-        let (boot, boot_random) = consensus.boot();
+        let (boot, boot_random) = consensus.core.boot();
         let answer = AppendResponse { boot, boot_random, cut_off, is_unanswered, ..answer };
         traffic.sent.inc_by(answer.encoded_len() as u64);
         Ok(answer)
@@ -80,27 +84,27 @@ impl Service {
         message: ReadIndexRequest,
     ) -> Result<ReadIndexResponse, Status> {
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        if !consensus.raft().is_leader() {
+        if !consensus.core.raft().is_leader() {
             return Err(Status::unavailable("this member does not lead"));
         }
         let follower = NodeId(message.envelope.map_or(0, |envelope| envelope.from));
         let witnessed =
-            OptionFuture::from(message.term.map(|term| consensus.witnessed_index(follower, term)));
+            OptionFuture::from(message.term.map(|term| consensus.reads.witnessed_index(follower, term)));
         let index = match witnessed.await.flatten() {
             Some(id) => id.index,
-            None => consensus.read_index().await.map_err(stopped)?,
+            None => consensus.reads.read_index().await.map_err(stopped)?,
         };
-        let committed = consensus.commit_for(follower).as_ref().map(wire::log_id_to_wire);
-        consensus.note_awaited(index);
-        let (boot, boot_random) = consensus.boot();
+        let committed = consensus.reads.commit_for(follower).as_ref().map(wire::log_id_to_wire);
+        consensus.peers.note_awaited(index);
+        let (boot, boot_random) = consensus.core.boot();
         Ok(ReadIndexResponse { id: Some(LogId { term: 0, index }), committed, boot, boot_random })
     }
 
     fn answer_term(&self, speaker: &Speaker, message: TermRequest) -> Result<TermResponse, Status> {
         let consensus = self.admit(speaker, message.envelope.as_ref())?;
-        let (term, (boot, boot_random)) = (consensus.witnessed_term(), consensus.boot());
+        let (term, (boot, boot_random)) = (consensus.core.witnessed_term(), consensus.core.boot());
         // After a stop, the next process may vote with the same disk.
-        if consensus.inner.cancel.is_cancelled() {
+        if consensus.core.stopping().is_cancelled() {
             return Err(stopped(Error::Stopped));
         }
         Ok(TermResponse { term, boot, boot_random })

@@ -32,7 +32,7 @@ impl Service {
 impl Departures for Service {
     async fn drain(&self, request: Request<DrainRequest>) -> Result<Response<Blank>, Status> {
         let (speaker, DrainRequest { envelope }) = split_request(request);
-        let leader = self.admit(&speaker, envelope.as_ref())?.route().leader();
+        let leader = self.admit(&speaker, envelope.as_ref())?.peers.route().leader();
         if leader != envelope.map(|envelope| NodeId(envelope.from)) {
             return Err(Status::failed_precondition("only the leader may drain this member"));
         }

@@ -23,7 +23,7 @@ impl Repairs for Service {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
         let peer = NodeId(message.envelope.map_or(0, |envelope| envelope.from));
-        consensus.offer_state(peer, message.at_least).await.map(Response::new)
+        consensus.repairer.offer_state(peer, message.at_least).await.map(Response::new)
     }
 
     async fn fetch_state(
@@ -32,12 +32,12 @@ impl Repairs for Service {
     ) -> Result<Response<snapshot::Chunks>, Status> {
         let (speaker, message) = split_request(request);
         let consensus = self.admit(&speaker, message.envelope.as_ref())?;
-        snapshot::stream(consensus.snapshots(), consensus.id(), &message).await.map(Response::new)
+        snapshot::stream(consensus.core.snapshots(), consensus.core.id(), &message).await.map(Response::new)
     }
 
     async fn stays(&self, request: Request<StaysRequest>) -> Result<Response<Blank>, Status> {
         let (speaker, message) = split_request(request);
-        self.admit(&speaker, message.envelope.as_ref())?.check_staying()?;
+        self.admit(&speaker, message.envelope.as_ref())?.repairer.check_staying()?;
         Ok(Response::new(Blank {}))
     }
 }

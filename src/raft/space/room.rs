@@ -23,8 +23,6 @@ pub(crate) struct Room {
     pub(in crate::raft) quota: Option<u64>,
     /// The last answer of the engine.
     size: Mutex<Option<KnownSize>>,
-    /// Held while the alarm for the quota is being raised.
-    pub(in crate::raft) raising: tokio::sync::Mutex<()>,
     pub(crate) headroom: Headroom,
     /// Time since which each check has found this standby without room below its quota.
     pub(in crate::raft) full_since: Mutex<Option<Instant>>,
@@ -44,7 +42,6 @@ impl Room {
         Self {
             quota: u64::try_from(quota).ok(),
             size: Mutex::new(None),
-            raising: tokio::sync::Mutex::new(()),
             headroom: Headroom::default(),
             full_since: Mutex::default(),
         }

@@ -20,20 +20,20 @@ async fn a_peer_behind_the_cut_is_not_called_and_a_stop_ends_the_stream() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let (leader, follower) = (&cluster.members[leader], &cluster.members[(leader + 1) % 3]);
-    leader.consensus.propose(put("k", "v")).await.unwrap();
+    leader.consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     let (term, last) = {
-        let position = leader.consensus.position();
+        let position = leader.consensus.reads.position();
         (position.term, position.applied_index)
     };
-    let (boot, boot_random) = leader.consensus.boot();
+    let (boot, boot_random) = leader.consensus.core.boot();
     let state = PeerState::default();
     let mut factory = Factory::new(
         Sender { cluster: CLUSTER, node: leader.id, boot, boot_random },
         leader.dialer.clone(),
         Boots::default(),
-        (leader.consensus.log().clone(), leader.consensus.snapshots().clone()),
-        leader.consensus.machine().clone(),
+        (leader.consensus.core.log().clone(), leader.consensus.core.snapshots().clone()),
+        leader.consensus.core.machine().clone(),
         state.clone(),
         crate::metrics::Metrics::new(),
     );
@@ -71,7 +71,7 @@ async fn a_peer_that_refuses_the_stream_gets_no_entries() {
     cluster.members[starting].restart_with(Setup { unknown_calls: Some("Append"), ..Setup::default() }).await;
     let sent = || cluster.link(leader, starting, DATA, |link| link.requests.sent);
     let before = sent();
-    cluster.members[leader].consensus.propose(put("k", &"x".repeat(BYTES))).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", &"x".repeat(BYTES))).await.unwrap();
     advance(limits::PEER_REDIAL_MAX + limits::ELECTION_MAX).await;
     assert!((1..BYTES / 10).contains(&(sent() - before)), "{} bytes", sent() - before);
     cluster.members[starting].restart_with(Setup::default()).await;

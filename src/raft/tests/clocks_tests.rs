@@ -21,9 +21,9 @@ impl Clock for Ahead {
 async fn a_member_notices_that_its_clock_differs() {
     let (cluster, leader) = three_written().await;
     let follower = &cluster.members[(leader + 1) % 3].consensus;
-    compare_clocks(follower, Arc::new(Ahead(3_600_500)));
+    compare_clocks(&follower.core, &follower.peers, Arc::new(Ahead(3_600_500)));
     wait_for("the metric shows it", || {
-        (follower.metrics().changes.clock_difference.get() == 3_600).then_some(())
+        (follower.core.metrics().changes.clock_difference.get() == 3_600).then_some(())
     })
     .await;
 }

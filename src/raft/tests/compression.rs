@@ -229,11 +229,11 @@ async fn the_member_that_accepts_a_value_decides_for_all() {
             .await;
         let follower = &cluster.members[follower].consensus;
         let value = text(1, 1 << 20);
-        follower.propose(Request::anonymous(Command::Put(put("k", value.clone())))).await.unwrap();
+        follower.writes.propose(Request::anonymous(Command::Put(put("k", value.clone())))).await.unwrap();
         cluster.converge().await;
         for member in &cluster.members {
-            let machine = member.consensus.machine();
-            let sizes = [machine.file_bytes(), member.consensus.log().bytes_from(0)];
+            let machine = member.consensus.core.machine();
+            let sizes = [machine.file_bytes(), member.consensus.core.log().bytes_from(0)];
             assert_eq!(sizes.map(|bytes| bytes < 1 << 19), [is_compressed; 2], "{sizes:?} ");
             assert_eq!(machine.get(&get("k")).await.unwrap().kvs[0].value, value);
         }
@@ -247,11 +247,12 @@ async fn an_entry_is_bounded_by_raw_bytes() {
     setup.tuning.level_delay = std::time::Duration::ZERO;
     let cluster = Cluster::with(1, setup).await;
     let member = &cluster.members[0].consensus;
-    wait_for("the level", || member.compresses().then_some(())).await;
+    wait_for("the level", || member.writes.compresses().then_some(())).await;
     let zeros = Request::anonymous(Command::Put(put("k", vec![0; limits::BATCH_BYTES].into())));
     let deadline = tokio::time::Instant::now() + limits::REQUEST_TIMEOUT;
     let applied =
-        futures::future::join_all((0..20).map(|_| member.propose_until(zeros.clone(), deadline))).await;
+        futures::future::join_all((0..20).map(|_| member.writes.propose_until(zeros.clone(), deadline)))
+            .await;
     let entries: std::collections::BTreeSet<u64> =
         applied.into_iter().map(|applied| applied.unwrap().index).collect();
     assert_eq!(entries.len(), 20);

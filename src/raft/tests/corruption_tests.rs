@@ -13,7 +13,7 @@ use crate::supervisor::Task;
 
 /// Makes the store of a member differ, as if it had applied another entry than the others.
 pub(super) fn deviate(member: &Member) {
-    let machine = member.consensus.machine();
+    let machine = member.consensus.core.machine();
     let log_id = machine.applied().expect("something was applied");
     let request = codec::encode_request(put("k", "something else"));
     machine
@@ -25,7 +25,7 @@ async fn written(cluster: &Cluster) -> usize {
     let leader = cluster.leader().await;
     for number in 0..10 {
         let key = format!("k{number}");
-        cluster.members[leader].consensus.propose(put(&key, "v")).await.unwrap();
+        cluster.members[leader].consensus.writes.propose(put(&key, "v")).await.unwrap();
     }
     cluster.converge().await;
     leader
@@ -34,8 +34,9 @@ async fn written(cluster: &Cluster) -> usize {
 /// Waits until all members have the same alarms, and returns them.
 pub(super) async fn alarms(cluster: &Cluster) -> Vec<Alarm> {
     wait_for("the alarm", || {
-        let alarms = cluster.members[0].consensus.machine().alarms();
-        let everywhere = cluster.members.iter().all(|member| member.consensus.machine().alarms() == alarms);
+        let alarms = cluster.members[0].consensus.core.machine().alarms();
+        let everywhere =
+            cluster.members.iter().all(|member| member.consensus.core.machine().alarms() == alarms);
         (everywhere && !alarms.is_empty()).then_some(alarms)
     })
     .await
@@ -43,7 +44,7 @@ pub(super) async fn alarms(cluster: &Cluster) -> Vec<Alarm> {
 
 /// Waits until every member has applied the last entry of the member `by`.
 pub(super) async fn applied(cluster: &Cluster, by: usize) {
-    let at = |member: usize| cluster.members[member].consensus.position().applied_index;
+    let at = |member: usize| cluster.members[member].consensus.reads.position().applied_index;
     let all = || (0..cluster.members.len()).all(|member| at(member) == at(by));
     wait_for("the write", || all().then_some(())).await;
 }
@@ -54,7 +55,7 @@ async fn equal_stores_raise_no_alarm() {
     written(&cluster).await;
     for member in &cluster.members {
         compare_now(&member.consensus).await;
-        assert_eq!(member.consensus.machine().alarms(), []);
+        assert_eq!(member.consensus.core.machine().alarms(), []);
     }
     cluster.stop().await;
 }
@@ -66,13 +67,13 @@ async fn a_follower_that_differs_is_named_by_the_leader_and_everything_is_refuse
     let other = (leader + 1) % 3;
     deviate(&cluster.members[other]);
     // The store of that member is one revision ahead, so the same revision holds different data.
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     applied(&cluster, leader).await;
     compare_now(&cluster.members[leader].consensus).await;
     let named = Alarm { kind: AlarmKind::Corrupt, member: cluster.members[other].id };
     assert_eq!(alarms(&cluster).await, [named]);
     for member in &cluster.members {
-        let refused = member.consensus.propose(put("k", "v")).await.unwrap_err();
+        let refused = member.consensus.writes.propose(put("k", "v")).await.unwrap_err();
         assert_eq!(refused, Error::Refused(Refusal::Corrupt));
     }
     cluster.stop().await;
@@ -84,11 +85,11 @@ async fn a_member_that_differs_finds_itself() {
     let leader = written(&cluster).await;
     deviate(&cluster.members[leader]);
     let follower = (leader + 1) % 3;
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     applied(&cluster, leader).await;
     // The followers do not have the leader's revision yet. So there is nothing to compare, and no alarm.
     compare_now(&cluster.members[leader].consensus).await;
-    assert_eq!(cluster.members[leader].consensus.machine().alarms(), []);
+    assert_eq!(cluster.members[leader].consensus.core.machine().alarms(), []);
     // All members have the revision of a follower.
     compare_now(&cluster.members[follower].consensus).await;
     let named = Alarm { kind: AlarmKind::Corrupt, member: cluster.members[leader].id };
@@ -102,8 +103,12 @@ async fn of_two_that_differ_nobody_is_named() {
     let leader = written(&cluster).await;
     deviate(&cluster.members[1 - leader]);
     compare_now(&cluster.members[leader].consensus).await;
-    assert_eq!(cluster.members[leader].consensus.machine().alarms(), [], "what only one has is not compared");
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    assert_eq!(
+        cluster.members[leader].consensus.core.machine().alarms(),
+        [],
+        "what only one has is not compared"
+    );
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     applied(&cluster, leader).await;
     compare_now(&cluster.members[leader].consensus).await;
     let named = Alarm { kind: AlarmKind::Corrupt, member: NodeId(0) };
@@ -122,7 +127,7 @@ pub(super) async fn three_written() -> (Cluster, usize) {
 pub(super) async fn wait_verdict(cluster: &Cluster, leader: usize, expected: &str) {
     let compared = async {
         while compare_digests_now(&cluster.members[leader].consensus).await != expected {
-            assert_eq!(cluster.members[leader].consensus.machine().alarms(), []);
+            assert_eq!(cluster.members[leader].consensus.core.machine().alarms(), []);
             advance(MOMENT).await;
         }
     };
@@ -136,10 +141,11 @@ async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_
     let consensus = cluster.members[leader].consensus.clone();
     let load = async {
         for number in 0..2 * limits::DIGEST_EVERY_ENTRIES {
-            let revision = consensus.propose(put(&format!("k{}", number % 7), "v")).await.unwrap().0.revision;
+            let revision =
+                consensus.writes.propose(put(&format!("k{}", number % 7), "v")).await.unwrap().0.revision;
             if number % 50 == 0 {
                 let compact = Command::Compact(Compact { revision, physical: false });
-                consensus.propose(Request::anonymous(compact)).await.unwrap();
+                consensus.writes.propose(Request::anonymous(compact)).await.unwrap();
             }
         }
     };
@@ -147,11 +153,11 @@ async fn digests_are_equal_under_load_and_compaction_and_a_silent_member_raises_
         () = load => {}
         () = async { loop { tokio::join!(compare_digests_now(&consensus), advance(MOMENT)); } } => {}
     }
-    assert!(consensus.machine().with_state(|state| state.kept_digests().count()) > 0);
+    assert!(consensus.core.machine().with_state(|state| state.kept_digests().count()) > 0);
     wait_verdict(&cluster, leader, "3 members have equal stores").await;
     cluster.members[(leader + 1) % 3].stop().await;
     wait_verdict(&cluster, leader, "2 members have equal stores").await;
-    assert_eq!(consensus.machine().alarms(), []);
+    assert_eq!(consensus.core.machine().alarms(), []);
     cluster.members[(leader + 1) % 3].restart().await;
     wait_verdict(&cluster, leader, "3 members have equal stores").await;
     cluster.stop().await;
@@ -162,13 +168,13 @@ async fn a_digest_that_differs_raises_the_alarm_and_replaces_nothing() {
     let (cluster, leader) = three_written().await;
     let (consensus, other) = (&cluster.members[leader].consensus, &cluster.members[(leader + 1) % 3]);
     deviate(other);
-    let wrong = other.consensus.machine().with_state(crate::mvcc::State::digest);
+    let wrong = other.consensus.core.machine().with_state(crate::mvcc::State::digest);
     // Without a write in between, and without a setting.
-    consensus.spawn(Task::Digests, crate::duties::digests_periodically(consensus.clone()));
+    consensus.core.spawn(Task::Digests, crate::duties::digests_periodically(consensus.into()));
     let alarm = Alarm { kind: AlarmKind::Corrupt, member: other.id };
     assert_eq!(alarms(&cluster).await, [alarm]);
-    assert_eq!(other.consensus.machine().with_state(crate::mvcc::State::digest), wrong);
-    consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await.unwrap();
+    assert_eq!(other.consensus.core.machine().with_state(crate::mvcc::State::digest), wrong);
+    consensus.writes.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await.unwrap();
     applied(&cluster, leader).await;
     compare_digests_now(consensus).await;
     assert_eq!(alarms(&cluster).await, [alarm], "the member still differs");

@@ -25,7 +25,7 @@ async fn write(
     while !end.is_cancelled() {
         number += 1;
         let member = &consensus[number as usize % consensus.len()];
-        let write = member.propose(put(&key, &number.to_string()));
+        let write = member.writes.propose(put(&key, &number.to_string()));
         let answer = tokio::select! {
             answer = write => answer,
             () = end.cancelled() => break,
@@ -88,7 +88,7 @@ async fn rounds(count: u64, of: impl Fn(u64) -> Vec<usize>, keep: impl Fn(u64) -
         futures::future::join_all(crashes).await;
         cluster.leader().await;
         for member in &cluster.members {
-            member.consensus.barrier().await.unwrap();
+            member.consensus.reads.barrier().await.unwrap();
             let expected = acknowledged.lock().clone();
             for (key, number) in &expected {
                 let found: u64 = value(member, key).await.expect("a key is gone").parse().unwrap();
@@ -126,5 +126,5 @@ async fn an_orderly_stop_is_no_failure_of_the_storage() {
     let cluster = Cluster::start(1).await;
     let consensus = &cluster.members[cluster.leader().await].consensus;
     consensus.shutdown().await;
-    assert_eq!(consensus.position().failure, None);
+    assert_eq!(consensus.reads.position().failure, None);
 }

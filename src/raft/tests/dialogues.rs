@@ -9,10 +9,10 @@ async fn a_stream_that_broke_while_it_was_idle_fails_no_read() {
     let cluster = Cluster::start(3).await;
     let [leader, follower, _] = cluster.roles().await;
     let reader = &cluster.members[follower].consensus;
-    reader.read_index().await.unwrap();
+    reader.reads.read_index().await.unwrap();
     cluster.reset(follower, leader, HEARTBEATS);
     advance(MOMENT).await;
-    reader.read_index().await.unwrap();
+    reader.reads.read_index().await.unwrap();
     cluster.stop().await;
 }
 
@@ -20,10 +20,10 @@ async fn a_stream_that_broke_while_it_was_idle_fails_no_read() {
 async fn a_read_index_from_an_earlier_boot_of_the_leader_is_refused() {
     let cluster = Cluster::start(3).await;
     let [leader, follower, _] = cluster.roles().await.map(|member| &cluster.members[member]);
-    follower.consensus.read_index().await.unwrap();
-    let (boot, boot_random) = leader.consensus.boot();
-    follower.consensus.boots().heard(leader.id, boot + 1, boot_random).unwrap();
-    assert_eq!(follower.consensus.read_index().await, Err(Error::NoLeader));
+    follower.consensus.reads.read_index().await.unwrap();
+    let (boot, boot_random) = leader.consensus.core.boot();
+    follower.consensus.peers.boots().heard(leader.id, boot + 1, boot_random).unwrap();
+    assert_eq!(follower.consensus.reads.read_index().await, Err(Error::NoLeader));
     cluster.stop().await;
 }
 
@@ -31,10 +31,10 @@ async fn a_read_index_from_an_earlier_boot_of_the_leader_is_refused() {
 async fn a_term_from_an_earlier_boot_of_a_witness_is_refused() {
     let cluster = Cluster::start(3).await;
     let [leader, witness, _] = cluster.roles().await.map(|member| &cluster.members[member]);
-    let peers = &leader.consensus.inner.peers;
-    assert_eq!(peers.term(witness.id).await, Some(witness.consensus.witnessed_term()));
-    let (boot, boot_random) = witness.consensus.boot();
-    leader.consensus.boots().heard(witness.id, boot + 1, boot_random).unwrap();
+    let peers = &leader.consensus.peers.channels();
+    assert_eq!(peers.term(witness.id).await, Some(witness.consensus.core.witnessed_term()));
+    let (boot, boot_random) = witness.consensus.core.boot();
+    leader.consensus.peers.boots().heard(witness.id, boot + 1, boot_random).unwrap();
     assert_eq!(peers.term(witness.id).await, None);
     cluster.stop().await;
 }

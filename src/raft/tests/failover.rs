@@ -29,7 +29,8 @@ async fn start(size: u16) -> (Cluster, usize, Vec<usize>) {
     let mut setup = Setup::default();
     setup.tuning.level_delay = Duration::ZERO;
     let cluster = Cluster::with(size, setup).await;
-    wait_for("the level", || (cluster.members[0].consensus.level() == Level::NEWEST).then_some(())).await;
+    wait_for("the level", || (cluster.members[0].consensus.core.level() == Level::NEWEST).then_some(()))
+        .await;
     advance(REST).await;
     let leader = cluster.leader().await;
     let followers = cluster.others(leader);
@@ -37,7 +38,7 @@ async fn start(size: u16) -> (Cluster, usize, Vec<usize>) {
 }
 
 fn term(cluster: &Cluster) -> u64 {
-    cluster.members.iter().map(|member| member.consensus.witnessed_term()).max().unwrap()
+    cluster.members.iter().map(|member| member.consensus.core.witnessed_term()).max().unwrap()
 }
 
 /// Kills the leader, and returns its successor. That must take one term, and from `least` to a moment more.
@@ -54,17 +55,17 @@ async fn replace(cluster: &mut Cluster, old: usize, least: Duration) -> usize {
 /// Counts a stream of the leader as open. The follower then has no evidence, like a member of 0.4.0.
 fn withhold_evidence(cluster: &Cluster, leader: usize, follower: usize) -> OpenStream {
     let follower = &cluster.members[follower];
-    let envelope = Some(cluster.members[leader].consensus.mine().envelope(follower.id));
-    let vote = Some(Vote { term: follower.consensus.witnessed_term(), ..Vote::default() });
+    let envelope = Some(cluster.members[leader].consensus.core.mine().envelope(follower.id));
+    let vote = Some(Vote { term: follower.consensus.core.witnessed_term(), ..Vote::default() });
     let message = AppendRequest { envelope, vote, ..AppendRequest::default() };
-    follower.consensus.inner.peer_state.evidence.open(&message).unwrap()
+    follower.consensus.peers.state().evidence.open(&message).unwrap()
 }
 
 /// Opens the connections between all members, and moves them a [`ROUND_TRIP`] apart.
 async fn spread(cluster: &Cluster) {
     for (to, target) in cluster.members.iter().enumerate() {
         for from in cluster.others(to) {
-            let peers = &cluster.members[from].consensus.inner.peers;
+            let peers = &cluster.members[from].consensus.peers.channels();
             assert!(peers.reach_with_large(target.id).await && peers.term(target.id).await.is_some());
         }
         cluster.links_to(to, &PEER_PORTS, |link| {
@@ -88,16 +89,17 @@ async fn a_successor_commits_after_four_round_trips_and_three_flushes_of_each_vo
         spread(&cluster).await;
         let survivors: Vec<_> =
             followers.iter().map(|member| cluster.members[*member].consensus.clone()).collect();
-        let (before, blank) = (term(&cluster), survivors[0].log().last().unwrap().index + 1);
+        let (before, blank) = (term(&cluster), survivors[0].core.log().last().unwrap().index + 1);
         let flushes = survivors.iter().map(async |member| {
-            let before = member.log().stats().flushes;
-            wait_for("the blank entry", || (*member.log().durable().borrow() >= blank).then_some(())).await;
-            member.log().stats().flushes - before
+            let before = member.core.log().stats().flushes;
+            wait_for("the blank entry", || (*member.core.log().durable().borrow() >= blank).then_some(()))
+                .await;
+            member.core.log().stats().flushes - before
         });
         let ((), elected, committed, flushes) = tokio::join!(
             cluster.members[old].crash(Crash::KeepAll),
-            round_trips(survivors[0].wait_until_leader()),
-            round_trips(async { wait_applied(survivors[0].machine(), blank).await.unwrap() }),
+            round_trips(survivors[0].core.wait_until_leader()),
+            round_trips(async { wait_applied(survivors[0].core.machine(), blank).await.unwrap() }),
             join_all(flushes),
         );
         // The refused connection, the pre-vote and the vote; then the blank entry.
@@ -114,6 +116,7 @@ async fn waiting_writes_reads_and_renewals_go_to_the_successor_at_once() {
         let (mut cluster, old, followers) = start(size).await;
         cluster.members[old]
             .consensus
+            .leases
             .grant_for(CallerKind::Member, Principal::member(), 7, 60, None)
             .await
             .unwrap();
@@ -121,8 +124,8 @@ async fn waiting_writes_reads_and_renewals_go_to_the_successor_at_once() {
         let survivors: Vec<_> =
             followers.iter().map(|member| cluster.members[*member].consensus.clone()).collect();
         let calls = survivors.iter().map(|member| async {
-            let renewal = member.lifetime(LeaseQuestion { id: 7, renew: true });
-            tokio::try_join!(member.propose(put("k", "v")), member.barrier(), renewal).unwrap();
+            let renewal = member.leases.lifetime(LeaseQuestion { id: 7, renew: true });
+            tokio::try_join!(member.writes.propose(put("k", "v")), member.reads.barrier(), renewal).unwrap();
         });
         let begin = Instant::now();
         tokio::join!(join_all(calls), cluster.members[old].crash(Crash::KeepAll));
@@ -143,7 +146,8 @@ async fn the_voter_with_the_longest_log_waits_for_no_turn() {
             cluster.link(old, *member, DATA, |link| link.requests.is_held = true);
         }
         // With five voters, the entry has no majority.
-        let _ = tokio::time::timeout(MOMENT, cluster.members[old].consensus.propose(put("k", "v"))).await;
+        let _ =
+            tokio::time::timeout(MOMENT, cluster.members[old].consensus.writes.propose(put("k", "v"))).await;
         assert_eq!(replace(&mut cluster, old, Duration::ZERO).await, *last);
     }
 }
@@ -218,7 +222,7 @@ async fn broken_connections_depose_no_leader() {
         cluster.isolate(leader);
         cluster.rejoin(leader);
         advance(ELECTION_MAX).await;
-        cluster.members[followers[0]].consensus.propose(put("k", "v")).await.unwrap();
+        cluster.members[followers[0]].consensus.writes.propose(put("k", "v")).await.unwrap();
     }
     assert_eq!(term(&cluster), before);
 }
@@ -278,9 +282,9 @@ async fn a_firewall_that_rejects_a_minority_deposes_no_leader() {
             }
         }
         advance(REST).await;
-        let evidence = &cluster.members[followers[0]].consensus.inner.peer_state.evidence;
+        let evidence = &cluster.members[followers[0]].consensus.peers.state().evidence;
         assert!(evidence.facts().ended(before).is_some());
-        cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+        cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
         assert_eq!(term(&cluster), before);
     }
 }
@@ -294,7 +298,7 @@ async fn refusals_are_no_evidence_while_a_stream_of_the_leader_is_open() {
         cluster.reset(leader, followers[0], broken);
         advance(MOMENT).await;
         assert_eq!(
-            cluster.members[followers[0]].consensus.inner.peer_state.evidence.facts().ended(before),
+            cluster.members[followers[0]].consensus.peers.state().evidence.facts().ended(before),
             None
         );
     }
@@ -310,8 +314,10 @@ async fn restart_proxy(cluster: &Cluster) -> bool {
         term(cluster) > before
     };
     advance(Duration::from_millis(1)).await;
-    let writes =
-        cluster.members.iter().map(async |member| member.consensus.propose(put("k", "v")).await.unwrap());
+    let writes = cluster
+        .members
+        .iter()
+        .map(async |member| member.consensus.writes.propose(put("k", "v")).await.unwrap());
     let (is_replaced, writes) = tokio::join!(outage, join_all(writes));
     advance(REST).await;
     assert_eq!(cluster.converge().await, revision + writes.len() as i64, "each write is applied once");
@@ -338,7 +344,7 @@ async fn without_a_majority_that_has_evidence_the_timeouts_apply_unchanged() {
     for older in [0, 1] {
         let (mut cluster, old, followers) = start(3).await;
         let _stream = withhold_evidence(&cluster, old, followers[older]);
-        cluster.members[old].consensus.propose(put("k", "v")).await.unwrap();
+        cluster.members[old].consensus.writes.propose(put("k", "v")).await.unwrap();
         let (before, begin) = (term(&cluster), Instant::now());
         cluster.members[old].crash(Crash::KeepAll).await;
         let is_first = cluster.leader_among(&followers).await == followers[0];

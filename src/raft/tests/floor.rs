@@ -15,7 +15,7 @@ use crate::mvcc::command::Command;
 const A_WHILE: Duration = Duration::from_secs(5);
 
 async fn at_floor(member: &Member) {
-    wait_for("the floor", || member.consensus.is_at_floor().then_some(())).await;
+    wait_for("the floor", || member.consensus.core.is_at_floor().then_some(())).await;
 }
 
 /// At level 5 the release has stopped before it started the record of the conditions.
@@ -25,13 +25,13 @@ async fn a_majority_raises_an_old_store_to_the_floor_and_keeps_its_tail() {
         let disks = [&["a", "b"][..], &["a", "b"], &["a"]].map(|keys| Some(OldDisk::new(level, keys)));
         let (begin, mut cluster) = (Instant::now(), upgraded(&disks).await);
         cluster.members[1].stop().await;
-        cluster.members[2].consensus.barrier().await.unwrap();
+        cluster.members[2].consensus.reads.barrier().await.unwrap();
         assert_took(begin, Duration::ZERO..=2 * limits::ELECTION_MAX);
-        assert!(cluster.members[2].consensus.machine().figures().records_conditions);
+        assert!(cluster.members[2].consensus.core.machine().figures().records_conditions);
         cluster.members[1].restart().await;
         advance(A_WHILE).await;
         for member in &cluster.members {
-            assert_eq!(member.consensus.level(), FLOOR_LEVEL, "the next level waits for the delay");
+            assert_eq!(member.consensus.core.level(), FLOOR_LEVEL, "the next level waits for the delay");
             assert!(value(member, "a").await.is_some() && value(member, "b").await.is_some());
         }
         cluster.stop().await;
@@ -46,10 +46,10 @@ async fn a_joint_membership_rises_with_a_majority_of_each_half() {
         cluster.members[away].stop().await;
     }
     advance(A_WHILE).await;
-    assert!(!cluster.members[0].consensus.is_at_floor());
+    assert!(!cluster.members[0].consensus.core.is_at_floor());
     cluster.members[3].restart().await;
     at_floor(&cluster.members[3]).await;
-    assert_eq!(cluster.members[3].consensus.membership().unwrap().configs.len(), 2);
+    assert_eq!(cluster.members[3].consensus.core.membership().unwrap().configs.len(), 2);
     cluster.members[1].restart().await;
     cluster.stop().await;
 }
@@ -69,7 +69,7 @@ async fn a_voter_that_the_majority_needs_gets_a_snapshot_below_the_floor() {
 #[apply(story!)]
 async fn no_write_precedes_the_entry_that_raises_the_level() {
     let cluster = upgraded(&vec![Some(OldDisk::new(4, &[])); 3]).await;
-    let writes = cluster.members.iter().map(|member| member.consensus.propose(put("new", "v")));
+    let writes = cluster.members.iter().map(|member| member.consensus.writes.propose(put("new", "v")));
     futures::future::try_join_all(writes).await.unwrap();
     let log = logged(&cluster.members[0].consensus);
     assert!(
@@ -98,11 +98,11 @@ async fn one_upgraded_of_three() -> Cluster {
 #[apply(story!)]
 async fn an_older_member_is_neither_admitted_nor_sent_the_raise() {
     let mut cluster = one_upgraded_of_three().await;
-    assert!(cluster.members[0].consensus.admitting(Level(4)).await.is_err());
+    assert!(cluster.members[0].consensus.members.admitting(Level(4)).await.is_err());
     cluster.members[1].restart_with(Setup::default()).await;
     at_floor(&cluster.members[1]).await;
     advance(A_WHILE).await;
-    assert_eq!(cluster.members[2].consensus.log().last(), None);
+    assert_eq!(cluster.members[2].consensus.core.log().last(), None);
     cluster.members[2].restart_with(Setup::default()).await;
     at_floor(&cluster.members[2]).await;
     assert!(value(&cluster.members[2], "a").await.is_some());

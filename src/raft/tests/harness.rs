@@ -21,7 +21,7 @@ use crate::mvcc::command::{Command, Put, Range, Request};
 use crate::proto::peer::raft_client::RaftClient;
 use crate::raft::messages::boots::Boots;
 use crate::raft::types::EntryPayload;
-use crate::raft::{Consensus, Dial, Lane, Opened, Parts, PeerNode, Sender, Service, codec};
+use crate::raft::{Consensus, CoreSetup, Dial, Lane, Launch, Opened, PeerNode, Sender, Service, codec};
 use crate::storage::engine::state::EngineKind;
 use crate::storage::{DataDirectory, Log, log::Options};
 use crate::world::{Dice, Host, World, dice};
@@ -160,25 +160,27 @@ impl Member {
         let opened = open_counted(&env, setup.engine, &metrics).unwrap();
         let dialer =
             Arc::new(Dialer { host: host.clone(), channels: Mutex::default(), refusals: Mutex::default() });
-        let parts = Parts {
-            mine: Sender { cluster: CLUSTER, node: id, boot, boot_random: boot },
-            log: opened.log.clone(),
+        let launch = Launch {
+            core: CoreSetup {
+                mine: Sender { cluster: CLUSTER, node: id, boot, boot_random: boot },
+                log: opened.log.clone(),
+                machine: opened.machine.clone(),
+                snapshots: opened.snapshots.clone(),
+                random: env.random,
+                clock: env.clock,
+                newest_level: setup.newest_level,
+                metrics: metrics.clone(),
+                supervisor: crate::supervisor::Supervisor::default(),
+            },
             committed: opened.committed,
-            machine: opened.machine.clone(),
-            snapshots: opened.snapshots.clone(),
             dial: dialer.clone(),
             boots: Boots::default(),
-            random: env.random,
-            clock: env.clock,
-            newest_level: setup.newest_level,
             tuning: setup.tuning.clone(),
-            metrics: metrics.clone(),
             may_compress: setup.may_compress,
             audit: None,
-            supervisor: crate::supervisor::Supervisor::default(),
             clients: crate::raft::Clients::default(),
         };
-        let consensus = Consensus::launch(parts).await.unwrap();
+        let consensus = Consensus::launch(launch).await.unwrap();
         let server = serve(&host, &consensus, setup.unknown_calls);
         Self {
             id,
@@ -237,7 +239,7 @@ impl Member {
     }
 
     pub fn lacks_tasks(&self) -> bool {
-        self.consensus.inner.tasks.is_empty()
+        self.consensus.core.task_owner().1.is_empty()
     }
 }
 
@@ -276,6 +278,7 @@ impl Cluster {
             .pick(&cluster.members)
             .unwrap()
             .consensus
+            .core
             .raft()
             .initialize(crate::raft::types::nodes(nodes))
             .await
@@ -296,7 +299,7 @@ impl Cluster {
         let cluster = Self::found(size, setup).await;
         cluster.leader().await;
         // A majority is enough for a leader. But a member without the first entries does not even know that it votes.
-        let has_entries = |member: &Member| member.consensus.is_at_floor();
+        let has_entries = |member: &Member| member.consensus.core.is_at_floor();
         wait_for("the first entries", || cluster.members.iter().all(has_entries).then_some(())).await;
         advance(MOMENT).await;
         cluster
@@ -317,9 +320,9 @@ impl Cluster {
         wait_for("a leader", || {
             these.iter().copied().find(|candidate| {
                 let id = Some(self.members[*candidate].id);
-                these.iter().filter(|member| self.members[**member].consensus.leader() == id).count() * 2
+                these.iter().filter(|member| self.members[**member].consensus.core.leader() == id).count() * 2
                     > these.len()
-                    && self.members[*candidate].consensus.is_leader()
+                    && self.members[*candidate].consensus.core.is_leader()
             })
         })
         .await
@@ -337,7 +340,7 @@ impl Cluster {
         loop {
             let mut hashes = Vec::new();
             for member in &self.members {
-                hashes.push(member.consensus.hash(0).await.ok());
+                hashes.push(member.consensus.reads.hash(0).await.ok());
             }
             if let Some(first) = hashes[0]
                 && hashes.iter().all(|hash| *hash == Some(first))
@@ -372,8 +375,8 @@ pub fn get(key: &str) -> Range {
 /// Returns the commands in a member's log, each with the index of its entry.
 pub fn logged(consensus: &Consensus) -> Vec<(u64, Command)> {
     let mut commands = Vec::new();
-    let first = consensus.log().first_last().map_or(0, |(first, _)| first);
-    for entry in consensus.log().read(first..u64::MAX, usize::MAX).unwrap() {
+    let first = consensus.core.log().first_last().map_or(0, |(first, _)| first);
+    for entry in consensus.core.log().read(first..u64::MAX, usize::MAX).unwrap() {
         if let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).unwrap() {
             let requests = codec::decode_batch(&batch).unwrap().0;
             commands.extend(requests.into_iter().map(|request| (entry.id.index, request.command)));
@@ -384,6 +387,6 @@ pub fn logged(consensus: &Consensus) -> Vec<(u64, Command)> {
 
 /// Returns the value of a key in the local state of a member.
 pub async fn value(member: &Member, key: &str) -> Option<String> {
-    let found = member.consensus.range(get(key)).await.unwrap().result;
+    let found = member.consensus.reads.range(get(key)).await.unwrap().result;
     found.kvs.first().map(|kv| String::from_utf8(kv.value.to_vec()).unwrap())
 }

@@ -30,7 +30,7 @@ const DIRECTORY: &str = "/index";
 /// Time of a step of a copy, as of each job of the simulated tasks.
 const STEP: Duration = Duration::from_millis(1);
 const PAUSE: Duration = Duration::from_millis(2);
-/// Time between two checks whether a copy is due, as in `housekeeping`.
+/// Time between two checks whether a copy is due, as in `log_keeper`.
 const CHECK: Duration = Duration::from_secs(5);
 
 fn copies(files: &SimulatedFiles) -> IndexCopies {
@@ -200,7 +200,7 @@ async fn a_copy_gives_its_space_back_when_room_is_short_or_compaction_has_passed
 /// Makes a copy due with 100,000 new keys, and waits for its file. Returns when that appeared.
 async fn begin_copy(member: &Member) -> Instant {
     for group in 0..100 {
-        member.consensus.propose(put_many(group, 1_000, &"v".into())).await.unwrap();
+        member.consensus.writes.propose(put_many(group, 1_000, &"v".into())).await.unwrap();
     }
     wait_for("a copy", || has_file(member).then(Instant::now)).await
 }
@@ -216,17 +216,17 @@ async fn neither_a_restore_nor_a_compaction_during_a_copy_waits_for_a_timer() {
     let (member, consensus) = (&cluster.members[0], &cluster.members[0].consensus);
     let torn = begin_copy(member).await;
     let (head, items) = (Head { revision: 1, auth_revision: 1, ..Head::default() }, stream::empty().boxed());
-    consensus.restore(Principal::member(), RestoreMode::Rewrite, head, items).await.unwrap();
+    consensus.backups.restore(Principal::member(), RestoreMode::Rewrite, head, items).await.unwrap();
     wait_for("the end of the copy", || (!has_file(member)).then_some(())).await;
 
     // That was no failure of the disk, so the next check begins the next copy.
     let begin = begin_copy(member).await;
     assert_took(torn, CHECK.saturating_sub(MOMENT)..=CHECK + MOMENT);
 
-    let revision = consensus.machine().with_state(State::revision);
+    let revision = consensus.core.machine().with_state(State::revision);
     let compact = Command::Compact(Compact { revision, physical: false });
-    consensus.propose(Request::anonymous(compact)).await.unwrap();
-    consensus.machine().wait_compacted_on_disk(revision).await;
+    consensus.writes.propose(Request::anonymous(compact)).await.unwrap();
+    consensus.core.machine().wait_compacted_on_disk(revision).await;
     assert_took(begin, 97 * STEP..=98 * STEP + MOMENT);
     cluster.stop().await;
 }

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::limits;
 use crate::mvcc::auth::Principal;
 use crate::raft::callers::CallerKind;
-use crate::raft::linearizable::confirm::confirm_by_heartbeats;
+use crate::raft::reads::confirm::confirm_by_heartbeats;
 use crate::raft::store::LeaseQuestion;
 
 /// Isolates the leader, and returns the next one.
@@ -23,7 +23,7 @@ async fn next_leader(cluster: &Cluster) -> usize {
 #[apply(story!)]
 async fn several_entries_are_on_their_way_to_a_far_majority() {
     let cluster = Cluster::start(3).await;
-    cluster.members[0].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[0].consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     for member in 0..3 {
         cluster.links_to(member, &PEER_PORTS, |link| link.answers.delay = Duration::from_millis(20));
@@ -32,8 +32,8 @@ async fn several_entries_are_on_their_way_to_a_far_majority() {
     let mut writes = JoinSet::new();
     wait_for("three entries at once", || {
         let leader = leader.clone();
-        let (last, applied) = (leader.log().last()?.index, leader.machine().applied()?.index);
-        writes.spawn(async move { leader.propose(put("k", "v")).await });
+        let (last, applied) = (leader.core.log().last()?.index, leader.core.machine().applied()?.index);
+        writes.spawn(async move { leader.writes.propose(put("k", "v")).await });
         // A new leader's first entry does not pass the proposer.
         (last >= applied + 3).then_some(())
     })
@@ -49,15 +49,15 @@ async fn reads_renewals_and_votes_do_not_need_the_connection_of_entries() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
     let follower = &cluster.members[(leader + 1) % 3].consensus;
-    follower.grant_for(CallerKind::Member, Principal::default(), 7, 1_000, None).await.unwrap();
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    follower.leases.grant_for(CallerKind::Member, Principal::default(), 7, 1_000, None).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     (0..3).for_each(|member| cluster.links_to(member, &[DATA], |link| link.requests.is_held = true));
 
     let begin = Instant::now();
-    follower.read_index().await.unwrap();
+    follower.reads.read_index().await.unwrap();
     assert_took(begin, Duration::ZERO..=MOMENT);
-    assert_eq!(follower.lifetime(LeaseQuestion { id: 7, renew: true }).await.unwrap().granted, 1_000);
+    assert_eq!(follower.leases.lifetime(LeaseQuestion { id: 7, renew: true }).await.unwrap().granted, 1_000);
     assert_ne!(next_leader(&cluster).await, leader);
     cluster.stop().await;
 }
@@ -68,24 +68,24 @@ async fn late_answers_to_an_earlier_write_confirm_no_read() {
     let cluster = Cluster::start(3).await;
     let [leader, one, other] = cluster.roles().await;
     let leader = cluster.members[leader].consensus.clone();
-    leader.propose(put("k", "first")).await.unwrap();
+    leader.writes.propose(put("k", "first")).await.unwrap();
     advance(MOMENT).await;
 
     let hold_answers = |of, is_held| cluster.links_to(of, &[DATA], |link| link.answers.is_held = is_held);
     hold_answers(one, true);
     hold_answers(other, true);
-    let (writer, before) = (leader.clone(), leader.log().last().unwrap().index);
-    let write = tokio::spawn(async move { writer.propose(put("k", "second")).await });
+    let (writer, before) = (leader.clone(), leader.core.log().last().unwrap().index);
+    let write = tokio::spawn(async move { writer.writes.propose(put("k", "second")).await });
     advance(MOMENT).await;
     for follower in [one, other] {
-        assert!(*cluster.members[follower].consensus.log().durable().borrow() > before);
+        assert!(*cluster.members[follower].consensus.core.log().durable().borrow() > before);
         cluster.links_to(follower, &PEER_PORTS, |link| link.requests.is_held = true);
     }
 
-    let mut read = std::pin::pin!(confirm_by_heartbeats(leader.raft()));
+    let mut read = std::pin::pin!(confirm_by_heartbeats(leader.core.raft()));
     assert!(futures::poll!(&mut read).is_pending());
     // openraft has taken the read when it has run this.
-    leader.raft().with_raft_state(|_| ()).await.unwrap();
+    leader.core.raft().with_raft_state(|_| ()).await.unwrap();
     hold_answers(one, false);
     write.await.unwrap().unwrap();
     advance(MOMENT).await;
@@ -102,11 +102,11 @@ async fn a_write_that_is_lost_on_its_way_to_a_leader_that_stays_fails_before_its
     let cluster = Cluster::with(3, setup).await;
     let [leader, follower, _] = cluster.roles().await;
     let writer = cluster.members[follower].consensus.clone();
-    writer.propose(put("k", "first")).await.unwrap();
+    writer.writes.propose(put("k", "first")).await.unwrap();
 
     cluster.link(follower, leader, DATA, |link| link.requests.is_held = true);
     let deadline = Instant::now() + 100 * PATIENCE;
-    let write = tokio::spawn(async move { writer.propose_until(put("k", "lost"), deadline).await });
+    let write = tokio::spawn(async move { writer.writes.propose_until(put("k", "lost"), deadline).await });
     advance(MOMENT).await;
     cluster.reset(follower, leader, DATA);
     cluster.link(follower, leader, DATA, |link| link.requests.is_held = false);

@@ -31,12 +31,12 @@ fn planted() -> Bytes {
 /// Proposes the put at a member, as if a follower had forwarded it.
 async fn plant(at: &Member) -> Result<(), Error> {
     let (stream, mut answers) = tokio::sync::mpsc::unbounded_channel();
-    at.consensus.enqueue(planted(), ReplyTo::follower(1, stream)).await;
+    at.consensus.writes.enqueue(planted(), ReplyTo::follower(1, stream)).await;
     answers.recv().await.unwrap().1.map(drop)
 }
 
 fn holds_planted(member: &Member) -> bool {
-    let entries = member.consensus.log().read(0..u64::MAX, usize::MAX).unwrap();
+    let entries = member.consensus.core.log().read(0..u64::MAX, usize::MAX).unwrap();
     entries.iter().any(|entry| entry.payload.windows(PLANTED.len()).any(|part| part == PLANTED))
 }
 
@@ -54,14 +54,15 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
         let refused = plant(leader).await.unwrap_err();
         assert!(matches!(&refused, Error::Invalid(text) if text.contains("level 5")), "{refused}");
         cluster.members[member].restart_with(setup(Level::NEWEST)).await;
-        cluster.members[member].consensus.propose(put("k", "v")).await.unwrap();
+        cluster.members[member].consensus.writes.propose(put("k", "v")).await.unwrap();
     }
     for member in &cluster.members {
-        wait_for("the level to rise", || (member.consensus.level() == Level::NEWEST).then_some(())).await;
+        wait_for("the level to rise", || (member.consensus.core.level() == Level::NEWEST).then_some(()))
+            .await;
     }
     let leader = &cluster.members[cluster.leader().await].consensus;
-    assert!(leader.admitting(Level::NEWEST).await.is_ok());
-    assert!(leader.admitting(FLOOR_LEVEL).await.is_err(), "an old one cannot join any more");
+    assert!(leader.members.admitting(Level::NEWEST).await.is_ok());
+    assert!(leader.members.admitting(FLOOR_LEVEL).await.is_err(), "an old one cannot join any more");
     // Takes a follower back to the old version. The leader decides what it receives.
     let leader = cluster.leader().await;
     let old = (leader + 1) % 3;
@@ -69,7 +70,7 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
     let leader = cluster.leader().await;
     assert_ne!(leader, old);
     plant(&cluster.members[leader]).await.unwrap();
-    let levels = &cluster.members[leader].consensus.inner.peer_state.levels;
+    let levels = &cluster.members[leader].consensus.peers.state().levels;
     wait_for("the leader to refuse it", || levels.of(cluster.members[old].id, None, Level::NEWEST)).await;
     assert!(holds_planted(&cluster.members[leader]) && !holds_planted(&cluster.members[old]));
     cluster.members[old].restart_with(setup(Level::NEWEST)).await;
@@ -82,18 +83,24 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
 /// of the old version, which say nothing about the level.
 async fn wait_for_reason(cluster: &Cluster, reason: &str) {
     let says = |member: &Member| {
-        assert_eq!(member.consensus.level(), FLOOR_LEVEL, "before: {reason}");
-        member.consensus.machine().conditions().level_held_back(member.consensus.leader_and_term().1)
+        assert_eq!(member.consensus.core.level(), FLOOR_LEVEL, "before: {reason}");
+        member
+            .consensus
+            .core
+            .machine()
+            .conditions()
+            .level_held_back(member.consensus.core.leader_and_term().1)
             == Some(reason)
     };
-    let is_old_leader =
-        |member: &&Member| member.consensus.is_leader() && member.consensus.reads() == FLOOR_LEVEL;
+    let is_old_leader = |member: &&Member| {
+        member.consensus.core.is_leader() && member.consensus.core.newest_level() == FLOOR_LEVEL
+    };
     let is_said = || cluster.members.iter().any(says);
     while !is_said() {
         let old_leader = || cluster.members.iter().find(is_old_leader);
         wait_for(reason, || (is_said() || old_leader().is_some()).then_some(())).await;
         if let Some(old) = old_leader() {
-            assert!(old.consensus.hand_over(Instant::now() + PATIENCE, |_| true).await);
+            assert!(old.consensus.leadership.hand_over(Instant::now() + PATIENCE, |_| true).await);
         }
     }
 }
@@ -116,7 +123,8 @@ async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_
     wait_for_reason(&cluster, &format!("test-{down} reads only level 5")).await;
     cluster.members[down].restart_with(setup(Level::NEWEST)).await;
     for member in &cluster.members {
-        wait_for("the level to rise", || (member.consensus.level() == Level::NEWEST).then_some(())).await;
+        wait_for("the level to rise", || (member.consensus.core.level() == Level::NEWEST).then_some(()))
+            .await;
     }
     cluster.stop().await;
 }
@@ -124,7 +132,7 @@ async fn a_member_that_is_down_holds_the_level_back_and_can_return_with_the_old_
 /// Whether the last entry has this index and holds marks. Marks follow every other entry, and nothing follows them.
 fn ends_with_marks_at(leader: &Consensus, index: u64) -> bool {
     let is_marks = |command: &Command| matches!(command, Command::Cluster(ClusterCommand::Marks(_)));
-    leader.log().last().is_some_and(|last| last.index == index)
+    leader.core.log().last().is_some_and(|last| last.index == index)
         && logged(leader).iter().any(|(at, command)| *at == index && is_marks(command))
 }
 
@@ -138,16 +146,16 @@ async fn the_level_rises_although_nothing_is_written_after_the_last_upgrade() {
     let leader = cluster.members[cluster.leader().await].consensus.clone();
     let last = &mut cluster.members[2];
     wait_for("the last entry", || {
-        let applied = last.consensus.machine().applied()?.index;
+        let applied = last.consensus.core.machine().applied()?.index;
         ends_with_marks_at(&leader, applied).then_some(())
     })
     .await;
     last.stop().await;
     // By then, openraft has nothing left to send to it.
-    let is_missed = || leader.members_seen().is_none_or(|seen| !seen.answering.contains(&last.id));
+    let is_missed = || leader.members.members_seen().is_none_or(|seen| !seen.answering.contains(&last.id));
     wait_for("the leader to miss it", || is_missed().then_some(())).await;
     last.start_with(setup(Level::NEWEST)).await;
-    wait_for("the level to rise", || (last.consensus.level() == Level::NEWEST).then_some(())).await;
+    wait_for("the level to rise", || (last.consensus.core.level() == Level::NEWEST).then_some(())).await;
     cluster.stop().await;
 }
 
@@ -164,15 +172,15 @@ async fn transactions_are_nested_as_deeply_as_every_member_can_read() {
     let leader = cluster.leader().await;
     for member in [leader, (leader + 1) % 3] {
         let consensus = &cluster.members[member].consensus;
-        consensus.propose(put("k", "v")).await.unwrap();
-        let Outcome::Txn(mut answer) = consensus.propose(nested(most)).await.unwrap().0.outcome else {
+        consensus.writes.propose(put("k", "v")).await.unwrap();
+        let Outcome::Txn(mut answer) = consensus.writes.propose(nested(most)).await.unwrap().0.outcome else {
             panic!()
         };
         while let [OperationResult::Txn(inner)] = &answer.outcomes[..] {
             answer = inner.clone();
         }
         assert!(matches!(&answer.outcomes[..], [OperationResult::Range(range)] if range.kvs.len() == 1));
-        let refused = consensus.propose(nested(most + 1)).await.unwrap_err().to_string();
+        let refused = consensus.writes.propose(nested(most + 1)).await.unwrap_err().to_string();
         assert!(refused.contains(&format!("the limit is {most}")), "{refused}");
     }
     cluster.converge().await;

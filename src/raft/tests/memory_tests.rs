@@ -14,15 +14,15 @@ async fn a_write_waits_for_memory_only_while_compaction_lags_and_is_not_refused(
     let cluster = Cluster::with(1, Setup::default()).await;
     let consensus = cluster.members[0].consensus.clone();
     for _ in 0..100 {
-        consensus.propose(put("k", "v")).await.unwrap();
+        consensus.writes.propose(put("k", "v")).await.unwrap();
     }
-    let mut pin = Some(consensus.machine().pin_for_backup().unwrap());
-    consensus.machine().own_share().budget().set_index_room(2_000);
-    consensus.spawn(Task::IndexMemory, free_memory(consensus.clone(), None));
+    let mut pin = Some(consensus.core.machine().pin_for_backup().unwrap());
+    consensus.core.machine().own_share().budget().set_index_room(2_000);
+    consensus.core.spawn(Task::IndexMemory, free_memory((&consensus).into(), None));
     for wait in [MEMORY_WAIT, Duration::ZERO] {
         advance(MOMENT).await;
         let begin = Instant::now();
-        consensus.propose(put("k", "v")).await.unwrap();
+        consensus.writes.propose(put("k", "v")).await.unwrap();
         assert_took(begin, wait..=wait + MOMENT);
         drop(pin.take());
     }

@@ -16,14 +16,14 @@ async fn forwarded_requests_and_read_indexes_tell_who_refused_them() {
     let consensus = &cluster.members[follower].consensus;
     cluster.misdirect(follower, leader, DATA, third);
     advance(MOMENT).await;
-    consensus.propose(put("k", "v")).await.unwrap_err();
+    consensus.writes.propose(put("k", "v")).await.unwrap_err();
     assert!(is_refused(&cluster, follower, leader, third));
 
     cluster.misdirect(follower, leader, DATA, leader);
     cluster.misdirect(follower, leader, HEARTBEATS, third);
     advance(MOMENT).await;
     cluster.members[follower].dialer.refusals.lock().clear();
-    consensus.read_index().await.unwrap_err();
+    consensus.reads.read_index().await.unwrap_err();
     assert!(is_refused(&cluster, follower, leader, third));
     cluster.stop().await;
 }

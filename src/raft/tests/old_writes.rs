@@ -17,7 +17,7 @@ const NO_ROOM: u64 = limits::SPARE_BYTES;
 const ROOM: u64 = 1 << 30;
 
 async fn write(leader: &Consensus, key: &str) {
-    leader.propose(put(key, "v")).await.unwrap();
+    leader.writes.propose(put(key, "v")).await.unwrap();
 }
 
 fn has_logged(member: &Member, key: &str) -> bool {
@@ -31,11 +31,11 @@ async fn old_writes_are_cut(member: &Member) {
 }
 
 async fn snapshot_and_cut(member: &Consensus) {
-    assert!(member.make_snapshot().await);
-    wait_for("the snapshot", || member.snapshots().newest_index()).await;
+    assert!(member.log_keeper.make_snapshot().await);
+    wait_for("the snapshot", || member.core.snapshots().newest_index()).await;
     advance(MOMENT).await;
-    member.cut_all_of_log().await;
-    wait_for("the cut", || member.log().purged()).await;
+    member.log_keeper.cut_all_of_log().await;
+    wait_for("the cut", || member.core.log().purged()).await;
 }
 
 #[apply(story!)]
@@ -61,15 +61,15 @@ async fn a_log_without_old_writes_is_kept_wherever_it_begins() {
     for is_cut in [false, true] {
         let mut cluster = Cluster::start(1).await;
         let member = &mut cluster.members[0];
-        member.consensus.barrier().await.unwrap();
+        member.consensus.reads.barrier().await.unwrap();
         if is_cut {
             snapshot_and_cut(&member.consensus).await;
         }
-        let purged = member.consensus.log().purged();
+        let purged = member.consensus.core.log().purged();
         write(&member.consensus, "new").await;
         member.restart_with(Setup::default()).await;
         advance(A_WHILE).await;
-        assert_eq!((member.consensus.log().purged(), member.metrics.snapshots_made.get()), (purged, 0));
+        assert_eq!((member.consensus.core.log().purged(), member.metrics.snapshots_made.get()), (purged, 0));
         cluster.stop().await;
     }
 }
@@ -83,7 +83,7 @@ async fn a_start_at_level_five_cuts_what_an_earlier_process_has_left() {
         let member = &mut cluster.members[0];
         write(&member.consensus, "new").await;
         if has_snapshot {
-            wait_for("the snapshot", || member.consensus.snapshots().newest_index()).await;
+            wait_for("the snapshot", || member.consensus.core.snapshots().newest_index()).await;
         }
         assert!(has_logged(member, "old"));
         member.crash_and_restart(Crash::LoseAll).await;
@@ -102,13 +102,13 @@ async fn an_empty_peer_waits_for_a_snapshot_that_has_the_old_writes() {
         cluster.isolate(away);
         cluster.members[..away].iter().for_each(|member| member.files.set_free(NO_ROOM));
         let (leader, empty) = (&cluster.members[cluster.leader_among(&[0, 1]).await], &cluster.members[away]);
-        leader.consensus.barrier().await.unwrap();
+        leader.consensus.reads.barrier().await.unwrap();
         cluster.rejoin(away);
-        wait_for("a heartbeat", || empty.consensus.leader()).await;
+        wait_for("a heartbeat", || empty.consensus.core.leader()).await;
         advance(A_WHILE).await;
         write(&leader.consensus, "new").await;
-        assert!(leader.consensus.snapshots().lacks_room());
-        assert_eq!(empty.consensus.machine().applied(), None);
+        assert!(leader.consensus.core.snapshots().lacks_room());
+        assert_eq!(empty.consensus.core.machine().applied(), None);
 
         leader.files.set_free(ROOM);
         cluster.converge().await;
@@ -147,9 +147,9 @@ async fn a_recovery_cuts_the_log_only_below_level_five() {
 async fn a_damaged_peer_is_offered_no_snapshot_that_lacks_old_writes() {
     let cluster = upgraded(&[Some(OldDisk { saved: 1, ..OldDisk::new(4, &["old"]) })]).await;
     let member = &cluster.members[0];
-    let offer = || member.consensus.offer_state(NodeId::new(1, 1), 0);
+    let offer = || member.consensus.repairer.offer_state(NodeId::new(1, 1), 0);
     member.files.set_free(NO_ROOM);
-    member.consensus.barrier().await.unwrap();
+    member.consensus.reads.barrier().await.unwrap();
     assert_eq!(offer().await.unwrap_err().message(), "it is making a snapshot");
     member.files.set_free(ROOM);
     old_writes_are_cut(member).await;

@@ -14,29 +14,29 @@ async fn a_deposed_leader_answers_no_barrier() {
     let cluster = Cluster::start(3).await;
     for round in 0..3 {
         let old = cluster.leader().await;
-        cluster.members[old].consensus.propose(put("k", &format!("before {round}"))).await.unwrap();
+        cluster.members[old].consensus.writes.propose(put("k", &format!("before {round}"))).await.unwrap();
         cluster.isolate(old);
         let consensus = cluster.members[old].consensus.clone();
         let reader = tokio::spawn(async move {
             // Counts the barriers that the isolated leader answers.
             let mut answered = 0;
             for _ in 0..4 {
-                let barrier = tokio::time::timeout(Duration::from_millis(500), consensus.barrier());
+                let barrier = tokio::time::timeout(Duration::from_millis(500), consensus.reads.barrier());
                 answered += usize::from(matches!(barrier.await, Ok(Ok(()))));
             }
             answered
         });
         let others = cluster.others(old);
         let new = cluster.leader_among(&others).await;
-        cluster.members[new].consensus.propose(put("k", &format!("after {round}"))).await.unwrap();
+        cluster.members[new].consensus.writes.propose(put("k", &format!("after {round}"))).await.unwrap();
         let consensus = cluster.members[old].consensus.clone();
-        let late = tokio::time::timeout(Duration::from_millis(700), consensus.barrier()).await;
+        let late = tokio::time::timeout(Duration::from_millis(700), consensus.reads.barrier()).await;
         assert!(!matches!(late, Ok(Ok(()))), "a deposed leader answered a read");
         assert_eq!(reader.await.unwrap(), 0);
         assert_eq!(value(&cluster.members[old], "k").await, Some(format!("before {round}")));
         cluster.rejoin(old);
         // After the partition, a barrier includes the writes that were made during it.
-        cluster.members[old].consensus.barrier().await.unwrap();
+        cluster.members[old].consensus.reads.barrier().await.unwrap();
         assert_eq!(value(&cluster.members[old], "k").await, Some(format!("after {round}")));
     }
     cluster.converge().await;
@@ -47,21 +47,21 @@ async fn a_deposed_leader_answers_no_barrier() {
 async fn a_member_that_was_cut_off_does_not_disturb_the_leader() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let term = cluster.members[leader].consensus.position().term;
+    let term = cluster.members[leader].consensus.reads.position().term;
     let away = (leader + 1) % 3;
     cluster.isolate(away);
     wait_for("the member to miss its leader", || {
-        cluster.members[away].consensus.position().leader.is_none().then_some(())
+        cluster.members[away].consensus.reads.position().leader.is_none().then_some(())
     })
     .await;
     // Long enough for several elections.
     advance(Duration::from_secs(3)).await;
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.rejoin(away);
-    cluster.members[away].consensus.barrier().await.unwrap();
+    cluster.members[away].consensus.reads.barrier().await.unwrap();
     cluster.converge().await;
     for member in &cluster.members {
-        assert_eq!(member.consensus.position().term, term, "{}", member.id);
+        assert_eq!(member.consensus.reads.position().term, term, "{}", member.id);
     }
     cluster.stop().await;
 }
@@ -69,23 +69,23 @@ async fn a_member_that_was_cut_off_does_not_disturb_the_leader() {
 #[apply(story!)]
 async fn what_was_sent_to_a_leader_that_vanished_is_unknown_and_the_rest_goes_to_the_next() {
     let cluster = Cluster::start(3).await;
-    cluster.members[0].consensus.propose(put("warm", "up")).await.unwrap();
+    cluster.members[0].consensus.writes.propose(put("warm", "up")).await.unwrap();
     // With hanging disks, no member can vote or apply. The leader keeps its role and answers nothing.
     (0..3).for_each(|member| cluster.stall_disk(member));
     let old = cluster.leader().await;
     let follower = cluster.members[(old + 1) % 3].consensus.clone();
     let sent = {
         let follower = follower.clone();
-        tokio::spawn(async move { follower.propose(put("sent", &"x".repeat(100_000))).await })
+        tokio::spawn(async move { follower.writes.propose(put("sent", &"x".repeat(100_000))).await })
     };
-    let waiting = &cluster.members[old].consensus.inner.queues.waiting;
+    let waiting = cluster.members[old].consensus.writes.waiting();
     wait_for("the request to reach the leader", || (waiting.bytes() >= 100_000).then_some(())).await;
     cluster.isolate(old);
     let error = sent.await.unwrap().unwrap_err();
     assert!(error.is_outcome_unknown(), "{error}");
     cluster.resume_disks();
     // The follower knows that its stream is broken, and sends this request to the next leader in time.
-    let (reply, _) = follower.propose(put("next", "v")).await.unwrap();
+    let (reply, _) = follower.writes.propose(put("next", "v")).await.unwrap();
     cluster.rejoin(old);
     let revision = cluster.converge().await;
     // Either all members have applied the first write, before the second one, or none has.
@@ -98,11 +98,12 @@ async fn what_was_sent_to_a_leader_that_vanished_is_unknown_and_the_rest_goes_to
 #[apply(story!)]
 async fn a_process_shows_nothing_before_it_has_seen_what_was_acknowledged_before_it() {
     let cluster = Cluster::start(3).await;
-    cluster.members[0].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[0].consensus.writes.propose(put("k", "v")).await.unwrap();
     let away = (cluster.leader().await + 1) % 3;
     cluster.isolate(away);
     let consensus = &cluster.members[away].consensus;
-    wait_for("the member to miss its leader", || consensus.position().leader.is_none().then_some(())).await;
+    wait_for("the member to miss its leader", || consensus.reads.position().leader.is_none().then_some(()))
+        .await;
     // A new gate stands for a process that has just started.
     let gate = crate::raft::Gate::new("starting");
     gate.open(consensus.clone());
@@ -124,16 +125,16 @@ async fn a_leader_that_its_followers_cannot_reach_hands_over() {
     let cluster = Cluster::start(3).await;
     let old = cluster.leader().await;
     let others = cluster.others(old);
-    cluster.members[others[0]].consensus.propose(put("k", "before")).await.unwrap();
+    cluster.members[others[0]].consensus.writes.propose(put("k", "before")).await.unwrap();
     cluster.links_to(old, &PEER_PORTS, |link| link.reach = Reach::Refused);
     cluster.leader_among(&others).await;
     for member in &others {
         let consensus = &cluster.members[*member].consensus;
-        consensus.propose(put("k", &format!("by {member}"))).await.unwrap();
-        consensus.barrier().await.unwrap();
+        consensus.writes.propose(put("k", &format!("by {member}"))).await.unwrap();
+        consensus.reads.barrier().await.unwrap();
     }
     cluster.rejoin(old);
-    cluster.members[old].consensus.propose(put("k", "after")).await.unwrap();
+    cluster.members[old].consensus.writes.propose(put("k", "after")).await.unwrap();
     cluster.converge().await;
     cluster.stop().await;
 }
@@ -146,16 +147,16 @@ async fn a_voter_that_cannot_take_over_is_not_asked() {
     let [leader, target, _] = cluster.roles().await;
     cluster.stall_disk(target);
     let (leader, target) = (&cluster.members[leader].consensus, cluster.members[target].id);
-    let term = leader.position().term;
-    leader.propose(put("k", "v")).await.unwrap();
+    let term = leader.reads.position().term;
+    leader.writes.propose(put("k", "v")).await.unwrap();
     wait_for("the target to be silent", || {
-        leader.members_seen().filter(|seen| !seen.answering.contains(&target))
+        leader.members.members_seen().filter(|seen| !seen.answering.contains(&target))
     })
     .await;
     let deadline = Instant::now() + Duration::from_millis(500);
-    assert!(!leader.hand_over(deadline, |to| to == target).await);
-    leader.propose(put("k", "w")).await.unwrap();
-    assert_eq!(leader.position().term, term, "the leader stays the leader");
+    assert!(!leader.leadership.hand_over(deadline, |to| to == target).await);
+    leader.writes.propose(put("k", "w")).await.unwrap();
+    assert_eq!(leader.reads.position().term, term, "the leader stays the leader");
     cluster.resume_disks();
     cluster.converge().await;
     cluster.stop().await;
@@ -164,8 +165,8 @@ async fn a_voter_that_cannot_take_over_is_not_asked() {
 /// Lets the leader write, and returns it. Both followers have just heard from it, and have equal logs.
 async fn leader_after_write(cluster: &Cluster) -> usize {
     let leader = cluster.leader().await;
-    let (_, index) = cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
-    let has_it = |member: &Member| member.consensus.position().applied_index >= index;
+    let (_, index) = cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
+    let has_it = |member: &Member| member.consensus.reads.position().applied_index >= index;
     wait_for("the commit", || cluster.members.iter().all(has_it).then_some(())).await;
     leader
 }
@@ -195,13 +196,13 @@ async fn a_leader_without_a_quorum_serves_as_soon_as_a_follower_returns() {
     cluster.members[stays_away].stop().await;
     let leader = &cluster.members[leader].consensus;
     cluster.isolate(returns);
-    assert!(leader.propose(put("k", "unknown")).await.unwrap_err().is_outcome_unknown());
-    let is_quiet = || leader.inner.peer_state.is_quiet.load(Ordering::Relaxed);
+    assert!(leader.writes.propose(put("k", "unknown")).await.unwrap_err().is_outcome_unknown());
+    let is_quiet = || leader.peers.state().is_quiet.load(Ordering::Relaxed);
     wait_for("the quiet period", || is_quiet().then_some(())).await;
     let begin = Instant::now();
     cluster.rejoin(returns);
-    wait_for("the quorum", || leader.members_seen()).await;
-    leader.propose(put("k", "v")).await.unwrap();
+    wait_for("the quorum", || leader.members.members_seen()).await;
+    leader.writes.propose(put("k", "v")).await.unwrap();
     assert_took(begin, Duration::ZERO..=ELECTION_MAX);
     cluster.members[stays_away].restart().await;
     cluster.stop().await;

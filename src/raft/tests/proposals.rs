@@ -26,14 +26,14 @@ fn delete(key: &str) -> Request {
 async fn requests_that_wait_share_entries() {
     let cluster = Cluster::start(1).await;
     let consensus = &cluster.members[0].consensus;
-    let before = consensus.position().last_index;
-    let writes = (0..1_000).map(|number| consensus.propose(put(&format!("k{number}"), "v")));
+    let before = consensus.reads.position().last_index;
+    let writes = (0..1_000).map(|number| consensus.writes.propose(put(&format!("k{number}"), "v")));
     for answer in futures::future::join_all(writes).await {
         answer.unwrap();
     }
-    let entries = consensus.position().last_index - before;
+    let entries = consensus.reads.position().last_index - before;
     assert!(entries < 100, "1000 requests took {entries} entries");
-    assert_eq!(consensus.position().revision, 1_001);
+    assert_eq!(consensus.reads.position().revision, 1_001);
     cluster.stop().await;
 }
 
@@ -70,14 +70,14 @@ async fn the_largest_batches_pass_between_members() {
     for member in [leader, (leader + 1) % 3] {
         let consensus = &cluster.members[member].consensus;
         let writes =
-            [&nearly, &large, &nearly, &large, &large].map(|value| consensus.propose(put("k", value)));
+            [&nearly, &large, &nearly, &large, &large].map(|value| consensus.writes.propose(put("k", value)));
         for answer in futures::future::join_all(writes).await {
             answer.unwrap();
         }
     }
     cluster.converge().await;
     let too_large = "z".repeat(limits::LARGEST_ENTRY_BYTES);
-    let refused = cluster.members[leader].consensus.propose(put("k", &too_large)).await.unwrap_err();
+    let refused = cluster.members[leader].consensus.writes.propose(put("k", &too_large)).await.unwrap_err();
     assert!(refused.to_string().contains("the limit is"), "{refused}");
     cluster.stop().await;
 }
@@ -89,13 +89,18 @@ async fn an_answer_larger_than_a_message_between_members_reaches_a_followers_cli
     let leader = cluster.leader().await;
     let value = "x".repeat(1 << 20);
     for number in 0..12 {
-        cluster.members[leader].consensus.propose(put(&format!("k{number:02}"), &value)).await.unwrap();
+        cluster.members[leader]
+            .consensus
+            .writes
+            .propose(put(&format!("k{number:02}"), &value))
+            .await
+            .unwrap();
     }
     let all =
         Range { key: Bytes::from_static(b"k"), range_end: Bytes::from_static(b"l"), ..Range::default() };
     let txn = Txn { success: vec![TxnOp::Range(all)], ..Txn::default() };
     let request = Request::anonymous(Command::Txn(txn));
-    let (reply, _) = cluster.members[(leader + 1) % 3].consensus.propose(request).await.unwrap();
+    let (reply, _) = cluster.members[(leader + 1) % 3].consensus.writes.propose(request).await.unwrap();
     let Outcome::Txn(done) = reply.outcome else { panic!("not a transaction") };
     let OperationResult::Range(range) = &done.outcomes[0] else { panic!("not a range") };
     assert_eq!(range.kvs.len(), 12);
@@ -145,7 +150,9 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     // Skips `Gate::propose`: these writes have already passed the check for free space.
     let write = |at: &Consensus| {
         let at = at.clone();
-        async move { at.propose_until(put("k", "v"), deadline()).await.and_then(|applied| Ok(applied.reply?)) }
+        async move {
+            at.writes.propose_until(put("k", "v"), deadline()).await.and_then(|applied| Ok(applied.reply?))
+        }
     };
     write(follows).await.unwrap();
     let full = Error::Refused(Refusal::NoSpace);
@@ -159,16 +166,16 @@ async fn what_waits_to_grow_is_not_proposed_where_there_is_no_room() {
     let before = puts_in_log(leads);
     assert_eq!(write(follows).await.unwrap_err(), full);
     assert_eq!(puts_in_log(leads), before, "nothing reached the log");
-    follows.propose_until(delete("k"), deadline()).await.unwrap().reply.unwrap();
+    follows.writes.propose_until(delete("k"), deadline()).await.unwrap().reply.unwrap();
     shorten(1 << 30).await;
     write(follows).await.unwrap();
-    follows.set_alarm(alarm(true)).await.unwrap();
+    follows.writes.set_alarm(alarm(true)).await.unwrap();
     let before = puts_in_log(leads);
     for member in [leads, follows] {
         assert_eq!(write(member).await.unwrap_err(), full);
     }
     assert_eq!(puts_in_log(leads), before, "all would refuse it when it is applied");
-    follows.set_alarm(alarm(false)).await.unwrap();
+    follows.writes.set_alarm(alarm(false)).await.unwrap();
     write(follows).await.unwrap();
     cluster.converge().await;
     cluster.stop().await;
@@ -179,11 +186,11 @@ async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume
     let cluster = Cluster::with(1, Setup::default().watching_volumes()).await;
     let Member { consensus, files, .. } = &cluster.members[0];
     files.set_free(2 << 20);
-    consensus.free_space().next_plan().await;
+    consensus.free_space.next_plan().await;
     files.set_free(3 << 20);
     let begin = Instant::now();
-    consensus.propose_until(put("k", &"v".repeat(500_000)), deadline()).await.unwrap().reply.unwrap();
-    assert!(consensus.free_space().plan().watched.unwrap().0 > 2 << 20, "it did not wait for a measurement");
+    consensus.writes.propose_until(put("k", &"v".repeat(500_000)), deadline()).await.unwrap().reply.unwrap();
+    assert!(consensus.free_space.plan().watched.unwrap().0 > 2 << 20, "it did not wait for a measurement");
     assert!(begin.elapsed() < limits::DISK_LOOK_INTERVAL_NEAR);
     cluster.stop().await;
 }
@@ -192,13 +199,13 @@ async fn what_may_take_more_than_was_free_is_proposed_after_a_look_at_the_volume
 async fn a_write_changes_nothing_in_an_entry_of_another_term() {
     let cluster = Cluster::start(1).await;
     let consensus = &cluster.members[0].consensus;
-    consensus.propose(put("k", "first")).await.unwrap();
-    let log_id = consensus.machine().applied().unwrap();
+    consensus.writes.propose(put("k", "first")).await.unwrap();
+    let log_id = consensus.core.machine().applied().unwrap();
     let stamped =
         |value, term| Stamp::new(1, term).put_on(codec::encode_request(put("k", value)), usize::MAX);
     let requests = [stamped("in time", log_id.leader_id.term), stamped("late", log_id.leader_id.term + 1)];
     let entry = Entry { log_id, payload: EntryPayload::Normal(codec::encode_batch(&requests)) };
-    consensus.machine().apply_whole(&entry).unwrap();
+    consensus.core.machine().apply_whole(&entry).unwrap();
     assert_eq!(value(&cluster.members[0], "k").await.unwrap(), "in time");
     cluster.stop().await;
 }

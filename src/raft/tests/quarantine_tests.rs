@@ -15,7 +15,7 @@ use crate::raft::{Gate, codec};
 /// Gives each member one more change of the key `k`, with its own value.
 fn write_apart(cluster: &Cluster, values: [&str; 3]) {
     for (member, value) in cluster.members.iter().zip(values) {
-        let machine = member.consensus.machine();
+        let machine = member.consensus.core.machine();
         let payload = EntryPayload::Normal(codec::encode_batch(&[codec::encode_request(put("k", value))]));
         machine.apply_whole(&Entry { log_id: machine.applied().unwrap(), payload }).unwrap();
     }
@@ -51,7 +51,8 @@ async fn only_the_member_that_differs_stops_and_it_keeps_applying() {
     let (sound, apart) = (gate(&cluster.members[(leader + 2) % 3]), gate(&cluster.members[odd]));
     sound.write(put("later", "v"), None).await.unwrap();
     assert_eq!(sound.range(get("k")).await.unwrap().result.kvs[0].value, "right");
-    let at_once = |member: usize| cluster.members[member].consensus.get_cached(&get("k"), false).is_some();
+    let at_once =
+        |member: usize| cluster.members[member].consensus.reads.get_cached(&get("k"), false).is_some();
     assert!(at_once(leader) && !at_once(odd), "a read on the caller's thread must respect the quarantine");
     let refusals = [
         apart.write(put("later", "w"), None).await.err(),
@@ -80,9 +81,9 @@ async fn a_leader_that_differs_hands_over_and_its_answers_reach_no_client() {
     let (cluster, odd, _) = with_one_apart(0).await;
     let (sound, apart) = (&cluster.members[(odd + 1) % 3].consensus, &cluster.members[odd]);
     let replace = Command::Put(Put { key: "k".into(), prev_kv: true, ..Put::default() });
-    let (reply, _) = sound.propose(Request::anonymous(replace)).await.unwrap();
+    let (reply, _) = sound.writes.propose(Request::anonymous(replace)).await.unwrap();
     assert!(matches!(reply.outcome, Outcome::Put(Some(previous)) if previous.value == "right"));
-    wait_for("another leader", || sound.leader().filter(|leader| *leader != apart.id)).await;
+    wait_for("another leader", || sound.core.leader().filter(|leader| *leader != apart.id)).await;
     cluster.stop().await;
 }
 
@@ -95,13 +96,13 @@ async fn a_member_in_quarantine_with_the_longest_log_passes_it_on() {
         compare_digests_now(&cluster.members[leader].consensus).await,
         "no two members could be compared"
     );
-    cluster.members[leader].consensus.propose(put("later", "v")).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("later", "v")).await.unwrap();
     cluster.members[leader].stop().await;
     cluster.members[behind].restart().await;
     let (behind, apart) = (&cluster.members[behind], &cluster.members[odd]);
-    wait_for("the sound member to lead", || (apart.consensus.leader() == Some(behind.id)).then_some(()))
+    wait_for("the sound member to lead", || (apart.consensus.core.leader() == Some(behind.id)).then_some(()))
         .await;
-    behind.consensus.barrier().await.unwrap();
+    behind.consensus.reads.barrier().await.unwrap();
     assert_eq!(value(behind, "later").await.unwrap(), "v");
     cluster.members[leader].restart().await;
     cluster.stop().await;
@@ -111,10 +112,10 @@ async fn a_member_in_quarantine_with_the_longest_log_passes_it_on() {
 async fn a_quarantine_outlasts_a_restart_and_returns_after_a_disarm() {
     let (mut cluster, leader, odd) = with_one_apart(1).await;
     let consensus = cluster.members[leader].consensus.clone();
-    let alarm = consensus.machine().alarms()[0];
-    consensus.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await.unwrap();
+    let alarm = consensus.core.machine().alarms()[0];
+    consensus.writes.set_alarm(AlarmCommand { alarm, cause: Cause::Held, raised: false }).await.unwrap();
     applied(&cluster, leader).await;
-    assert!(!cluster.members[odd].consensus.is_quarantined());
+    assert!(!cluster.members[odd].consensus.core.is_quarantined());
     name(&cluster, leader, odd).await;
     cluster.members[odd].stop().await;
     cluster.members[odd].restart().await;
@@ -130,12 +131,14 @@ async fn a_quarantine_is_reported_at_the_start_and_while_its_end_is_applied() {
     let (sender, reports) = std::sync::mpsc::channel();
     cluster.members[odd]
         .consensus
+        .core
         .machine()
         .bind_closure(move |members, _| sender.send(members.len()).unwrap());
     assert_eq!(reports.try_recv(), Ok(1));
     let consensus = &cluster.members[leader].consensus;
-    let disarm = AlarmCommand { alarm: consensus.machine().alarms()[0], cause: Cause::Held, raised: false };
-    consensus.set_alarm(disarm).await.unwrap();
+    let disarm =
+        AlarmCommand { alarm: consensus.core.machine().alarms()[0], cause: Cause::Held, raised: false };
+    consensus.writes.set_alarm(disarm).await.unwrap();
     applied(&cluster, leader).await;
     assert_eq!(reports.try_recv(), Ok(0));
     cluster.stop().await;
@@ -153,7 +156,7 @@ async fn all_stop_after_a_second_difference_of_three() {
         }
     };
     tokio::time::timeout(PATIENCE, compared).await.unwrap();
-    assert_eq!(consensus.propose(put("k", "v")).await.unwrap_err(), Error::Refused(Refusal::Corrupt));
+    assert_eq!(consensus.writes.propose(put("k", "v")).await.unwrap_err(), Error::Refused(Refusal::Corrupt));
     cluster.stop().await;
 }
 
@@ -163,10 +166,10 @@ async fn all_stop_if_the_member_that_differs_holds_more_changes() {
     let odd = (leader + 1) % 3;
     deviate(&cluster.members[odd]);
     let changes =
-        |member: usize| cluster.members[member].consensus.machine().with_state(State::digest).changes();
+        |member: usize| cluster.members[member].consensus.core.machine().with_state(State::digest).changes();
     assert!(changes(odd) > changes(leader));
     name(&cluster, leader, odd).await;
-    let refused = cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap_err();
+    let refused = cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap_err();
     assert_eq!(refused, Error::Refused(Refusal::Corrupt));
     cluster.stop().await;
 }

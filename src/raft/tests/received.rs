@@ -28,14 +28,14 @@ async fn one_isolated() -> (Cluster, NodeId, usize) {
 
 /// Returns the last entries of the snapshots on a member's disk.
 fn on_disk(member: &Member) -> Vec<u64> {
-    member.consensus.snapshots().files().list().unwrap().iter().map(|file| file.id.index).collect()
+    member.consensus.core.snapshots().files().list().unwrap().iter().map(|file| file.id.index).collect()
 }
 
 #[apply(story!)]
 async fn a_call_that_ends_at_any_moment_leaves_no_snapshot_that_is_not_installed() {
     let (cluster, from, away) = one_isolated().await;
     let (target, mut unanswered) = (&cluster.members[away], 0);
-    let (store, term) = (target.consensus.snapshots(), target.consensus.position().term);
+    let (store, term) = (target.consensus.core.snapshots(), target.consensus.reads.position().term);
     for millis in 0.. {
         let (index, patience) = (900 + millis, Duration::from_millis(millis));
         let answer = tokio::time::timeout(patience, send(target, from, &snapshot(term, index), term)).await;
@@ -56,13 +56,13 @@ async fn a_call_that_ends_at_any_moment_leaves_no_snapshot_that_is_not_installed
 async fn a_snapshot_with_nothing_new_or_of_a_deposed_leader_is_removed() {
     let (cluster, from, away) = one_isolated().await;
     let target = &cluster.members[away];
-    let term = target.consensus.position().term;
+    let term = target.consensus.reads.position().term;
     send(target, from, &snapshot(term, 900), term).await.unwrap();
     for (what, index, leads) in [("the same again", 900, term + 1), ("a deposed leader's", 950, term)] {
         send(target, from, &snapshot(term, index), leads).await.unwrap();
         assert_eq!(on_disk(target), [900], "{what}");
     }
-    assert_eq!(target.consensus.failure(), None);
+    assert_eq!(target.consensus.core.failure(), None);
     cluster.stop().await;
 }
 
@@ -72,7 +72,7 @@ async fn a_refused_transfer_leaves_no_file() {
 
     let (cluster, _, away) = one_isolated().await;
     let target = &cluster.members[away];
-    let (store, bytes) = (target.consensus.snapshots(), snapshot(1, 900));
+    let (store, bytes) = (target.consensus.core.snapshots(), snapshot(1, 900));
     let files = || target.files.list(&root().join("incoming")).unwrap().len();
     for form in [String::new(), format!("pages-{}-", bytes.len())] {
         let id = format!("{form}1-1-900-{}", bytes.len());

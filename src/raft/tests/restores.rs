@@ -42,19 +42,19 @@ fn begin(consensus: &Consensus) -> (Items, Restoring) {
     let consensus = consensus.clone();
     let restoring = tokio::spawn(async move {
         let items = ReceiverStream::new(received).boxed();
-        consensus.restore(Principal::member(), RestoreMode::Rewrite, head, items).await
+        consensus.backups.restore(Principal::member(), RestoreMode::Rewrite, head, items).await
     });
     (items, restoring)
 }
 
 fn pieces(member: &Member) -> Option<u64> {
-    member.consensus.machine().with_state(State::restoring).map(|(_, pieces)| pieces)
+    member.consensus.core.machine().with_state(State::restoring).map(|(_, pieces)| pieces)
 }
 
 /// Number of keys in the local state; fails if old and new ones are mixed.
 async fn keys(member: &Member) -> usize {
     let range = Range { key: "k".into(), range_end: "l".into(), ..Range::default() };
-    let found = whole(|| member.consensus.range(range.clone())).await.unwrap();
+    let found = whole(|| member.consensus.reads.range(range.clone())).await.unwrap();
     let is_new = |value: &Bytes| value.len() == 1 << 10;
     let new = found.kvs.iter().filter(|kv| is_new(&kv.value)).count();
     assert!(new == 0 || new == KEYS && found.kvs.len() == KEYS, "{new} of {}", found.kvs.len());
@@ -70,7 +70,7 @@ async fn cluster() -> Cluster {
     };
     let cluster = Cluster::with(3, Setup { tuning, ..Setup::default() }).await;
     for key in ["k0001", "k0002", "kold"] {
-        cluster.members[0].consensus.propose(put(key, "old")).await.unwrap();
+        cluster.members[0].consensus.writes.propose(put(key, "old")).await.unwrap();
     }
     cluster.converge().await;
     cluster
@@ -97,7 +97,7 @@ async fn ranges_are_served_from_a_cache_that_a_restore_does_not_make_stale() {
     let cluster = cluster().await;
     let member = &cluster.members[cluster.leader().await];
     let first = Range { key: "k".into(), range_end: "l".into(), limit: 2, ..Range::default() };
-    let read = async || whole(|| member.consensus.range(first.clone())).await.unwrap().kvs;
+    let read = async || whole(|| member.consensus.reads.range(first.clone())).await.unwrap().kvs;
     let (old, cached, again) = (read().await, read().await, read().await);
     assert_eq!(old, cached);
     assert_eq!(cached[0].value.as_ptr(), again[0].value.as_ptr(), "it was not read again");
@@ -125,8 +125,8 @@ async fn a_restore_goes_on_when_members_are_away_and_the_leader_crashes() {
     }
     wait_for("two pieces", || pieces(&cluster.members[leader]).filter(|pieces| *pieces >= 2)).await;
     // The member that was away gets a snapshot with a part of the new content.
-    let log = cluster.members[leader].consensus.log().clone();
-    let missed = cluster.members[away].consensus.position().last_index;
+    let log = cluster.members[leader].consensus.core.log().clone();
+    let missed = cluster.members[away].consensus.reads.position().last_index;
     wait_for("the log to be cut", || log.purged().filter(|purged| purged.index > missed)).await;
     cluster.rejoin(away);
     wait_for("the snapshot", || {
@@ -150,9 +150,16 @@ async fn a_restore_goes_on_when_members_are_away_and_the_leader_crashes() {
     assert_eq!(cluster.converge().await, reply.revision);
     for member in &cluster.members {
         assert_eq!((keys(member).await, pieces(member)), (KEYS, None));
-        assert!(member.consensus.events().iter().any(|event| event.text.contains("backup of revision 3001")));
+        assert!(
+            member
+                .consensus
+                .reads
+                .events()
+                .iter()
+                .any(|event| event.text.contains("backup of revision 3001"))
+        );
         // Nothing of the old content stays on the disk.
-        let leftovers = || (!member.consensus.machine().with_state(State::has_leftovers)).then_some(());
+        let leftovers = || (!member.consensus.core.machine().with_state(State::has_leftovers)).then_some(());
         wait_for("the old content to be removed", leftovers).await;
     }
     cluster.stop().await;
@@ -199,7 +206,7 @@ async fn what_does_not_fit_or_cannot_be_read_by_all_is_refused_at_once() {
     let refused = restoring.await.unwrap().unwrap_err().to_string();
     assert!(refused.contains("quota"), "{refused}");
     drop(items);
-    consensus.propose(put("k", "v")).await.unwrap();
+    consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.stop().await;
 }
 
@@ -210,7 +217,7 @@ async fn a_restore_is_published_as_a_jump() {
     let leader = &cluster.members[cluster.leader().await].consensus;
     let jumped = Arc::new(AtomicI64::new(0));
     let last_jump = jumped.clone();
-    leader.machine().bind_events(Arc::new(move |published| {
+    leader.core.machine().bind_events(Arc::new(move |published| {
         if let Published::Jumped(revision) = published {
             last_jump.store(revision, Ordering::Release);
         }

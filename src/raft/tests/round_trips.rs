@@ -50,11 +50,11 @@ async fn cost(cluster: &Cluster, call: impl AsyncFn()) -> (u32, usize) {
 }
 
 async fn read_cost(cluster: &Cluster, member: usize) -> (u32, usize) {
-    cost(cluster, async || cluster.members[member].consensus.barrier().await.unwrap()).await
+    cost(cluster, async || cluster.members[member].consensus.reads.barrier().await.unwrap()).await
 }
 
 async fn write(at: &Consensus) {
-    at.propose(put("k", "v")).await.unwrap();
+    at.writes.propose(put("k", "v")).await.unwrap();
 }
 
 #[apply(story!)]
@@ -95,9 +95,10 @@ async fn every_member_applies_a_write_half_a_round_trip_after_the_leader() {
     let (cluster, roles) = distant(3, None).await;
     for (writer, delay) in [(roles[0], ONE_WAY), (roles[1], Duration::ZERO)] {
         write(&cluster.members[writer].consensus).await;
-        let (begin, applied) = (Instant::now(), cluster.members[writer].consensus.position().applied_index);
+        let (begin, applied) =
+            (Instant::now(), cluster.members[writer].consensus.reads.position().applied_index);
         for member in &cluster.members {
-            wait_applied(member.consensus.machine(), applied).await.unwrap();
+            wait_applied(member.consensus.core.machine(), applied).await.unwrap();
         }
         assert_took(begin, Duration::ZERO..=delay + Duration::from_millis(5));
     }
@@ -110,7 +111,7 @@ async fn calls_wait_neither_for_an_earlier_round_nor_for_a_later_entry() {
     let (cluster, roles) = distant(3, None).await;
     let [leader, follower] = [roles[0], roles[1]].map(|member| &cluster.members[member].consensus);
     for member in [leader, follower] {
-        member.barrier().await.unwrap();
+        member.reads.barrier().await.unwrap();
         write(member).await;
     }
     let after = async |pause: Duration, call: futures::future::BoxFuture<'_, ()>| {
@@ -120,7 +121,7 @@ async fn calls_wait_neither_for_an_earlier_round_nor_for_a_later_entry() {
         begin.elapsed()
     };
     for member in [leader, follower] {
-        let read = || Box::pin(async { member.barrier().await.unwrap() });
+        let read = || Box::pin(async { member.reads.barrier().await.unwrap() });
         let (_, second) = tokio::join!(after(Duration::ZERO, read()), after(ONE_WAY / 2, read()));
         assert!(second <= 2 * ONE_WAY + Duration::from_millis(4), "{second:?}");
     }
@@ -136,15 +137,15 @@ async fn calls_wait_neither_for_an_earlier_round_nor_for_a_later_entry() {
 async fn a_witness_that_hangs_delays_one_read() {
     let (cluster, roles) = distant(3, None).await;
     let leader = &cluster.members[roles[0]].consensus;
-    let nearest = leader.inner.peer_state.round_trips.nearest()[0];
+    let nearest = leader.peers.state().round_trips.nearest()[0];
     // It has stalled before, which earns it no more patience.
-    leader.inner.liveness.delays.note(nearest.peer, Duration::from_millis(600));
+    leader.peers.liveness().delays.note(nearest.peer, Duration::from_millis(600));
     cluster.partition(nearest.peer.ordinal().into());
     let (begin, patience) = (Instant::now(), limits::WITNESS_PATIENCE + nearest.round_trip);
-    leader.barrier().await.unwrap();
+    leader.reads.barrier().await.unwrap();
     assert_took(begin, patience + 2 * ONE_WAY..=patience + 2 * ONE_WAY + Duration::from_millis(9));
     let begin = Instant::now();
-    leader.barrier().await.unwrap();
+    leader.reads.barrier().await.unwrap();
     assert_eq!(round_trips(begin), 1);
     cluster.stop().await;
 }
@@ -155,9 +156,9 @@ async fn a_far_witness_holds_up_no_read_that_a_near_one_can_confirm() {
     let (leader, near) = (&cluster.members[roles[0]].consensus, cluster.members[roles[1]].id);
     cluster.links_to(roles[2], &PEER_PORTS, |link| link.answers.delay = 20 * ONE_WAY);
     advance(Duration::from_secs(12)).await;
-    leader.inner.peer_state.round_trips.pass_over(near);
+    leader.peers.state().round_trips.pass_over(near);
     let begin = Instant::now();
-    leader.confirm_lead().await.unwrap();
+    leader.leases.confirm_lead().await.unwrap();
     assert_eq!(round_trips(begin), 2, "the patience, and a heartbeat to the near peer");
     cluster.stop().await;
 }
@@ -173,7 +174,7 @@ async fn a_read_that_is_given_up_logs_no_error() {
     tokio::join!(write(leader), async {
         // While an entry is on its way, a read asks openraft's task.
         advance(ONE_WAY).await;
-        assert!(futures::FutureExt::now_or_never(leader.leader_read_index()).is_none());
+        assert!(futures::FutureExt::now_or_never(leader.reads.leader_read_index()).is_none());
     });
     assert_eq!(std::io::read_to_string(log).unwrap(), "");
     cluster.stop().await;
@@ -184,12 +185,12 @@ async fn a_deposed_leader_finds_no_witness() {
     let cluster = Cluster::start(3).await;
     let [old, one, other] = cluster.roles().await;
     let deposed = &cluster.members[old].consensus;
-    let (term, witness) = (deposed.witnessed_term(), &cluster.members[one]);
-    assert!(deposed.witnessed_index(witness.id, term).await.is_some());
-    assert_eq!(deposed.witnessed_index(NodeId::new(3, 1), term).await, None, "a spare is no witness");
+    let (term, witness) = (deposed.core.witnessed_term(), &cluster.members[one]);
+    assert!(deposed.reads.witnessed_index(witness.id, term).await.is_some());
+    assert_eq!(deposed.reads.witnessed_index(NodeId::new(3, 1), term).await, None, "a spare is no witness");
 
     // Its questions pass, and no heartbeat tells it of its successor.
-    let is_quiet = &deposed.inner.peer_state.is_quiet;
+    let is_quiet = &deposed.peers.state().is_quiet;
     cluster.isolate(old);
     write(&cluster.members[cluster.leader_among(&[one, other]).await].consensus).await;
     let is_due = || is_quiet.load(std::sync::atomic::Ordering::Relaxed).then_some(());
@@ -198,11 +199,17 @@ async fn a_deposed_leader_finds_no_witness() {
         cluster.link(old, peer, HEARTBEATS, |link| link.reach = Reach::Open);
     }
     advance(MOMENT).await;
-    assert_eq!(deposed.inner.peers.term(witness.id).await, Some(witness.consensus.witnessed_term()));
-    deposed.inner.peer_state.round_trips.note(witness.id, MOMENT);
-    assert!(deposed.is_leader());
-    assert_eq!(deposed.witnessed_index(witness.id, witness.consensus.witnessed_term()).await, None);
-    let read = tokio::time::timeout(limits::ELECTION_MAX, deposed.leader_read_index()).await;
+    assert_eq!(
+        deposed.peers.channels().term(witness.id).await,
+        Some(witness.consensus.core.witnessed_term())
+    );
+    deposed.peers.state().round_trips.note(witness.id, MOMENT);
+    assert!(deposed.core.is_leader());
+    assert_eq!(
+        deposed.reads.witnessed_index(witness.id, witness.consensus.core.witnessed_term()).await,
+        None
+    );
+    let read = tokio::time::timeout(limits::ELECTION_MAX, deposed.reads.leader_read_index()).await;
     assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
     cluster.stop().await;
 }

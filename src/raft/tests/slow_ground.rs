@@ -25,7 +25,7 @@ async fn start(size: u16, round_trip: u64, flush: u64) -> Cluster {
 
 async fn write_eventually(member: &Member) {
     let deadline = Instant::now() + PATIENCE;
-    while let Err(error) = member.consensus.propose(put("k", "v")).await {
+    while let Err(error) = member.consensus.writes.propose(put("k", "v")).await {
         assert!(Instant::now() < deadline, "{error}");
         advance(MOMENT).await;
     }
@@ -35,16 +35,16 @@ async fn serves_and_replaces_its_leader(size: u16, round_trip: u64, flush: u64) 
     let mut cluster = start(size, round_trip, flush).await;
     let old = cluster.leader().await;
     let leader = &cluster.members[old].consensus;
-    let term = leader.position().term;
-    leader.grant_for(CallerKind::Member, Principal::member(), 7, 2, None).await.unwrap();
+    let term = leader.reads.position().term;
+    leader.leases.grant_for(CallerKind::Member, Principal::member(), 7, 2, None).await.unwrap();
     let call = async |member: &Member| {
-        member.consensus.propose(put("k", "v")).await.unwrap();
-        member.consensus.barrier().await.unwrap();
+        member.consensus.writes.propose(put("k", "v")).await.unwrap();
+        member.consensus.reads.barrier().await.unwrap();
     };
     join_all(cluster.members.iter().map(call)).await;
-    wait_for("the end of the lease", || leader.leases().is_empty().then_some(())).await;
-    assert_eq!(leader.position().term, term, "an election without a cause");
-    let times = leader.times();
+    wait_for("the end of the lease", || leader.leases.ids().is_empty().then_some(())).await;
+    assert_eq!(leader.reads.position().term, term, "an election without a cause");
+    let times = leader.peers.times();
     assert!(times.flush >= Duration::from_millis(flush) && times.peers.len() == usize::from(size) - 1);
     for peer in times.peers {
         assert!(peer.round_trip >= Duration::from_millis(round_trip), "{:?}", peer.round_trip);
@@ -76,15 +76,15 @@ async fn five_members_far_apart_on_slow_disks_serve_and_replace_their_leader() {
 async fn a_read_does_not_wait_for_the_flush_of_a_later_write() {
     let cluster = start(3, 0, 600).await;
     let leader = &cluster.members[cluster.leader().await].consensus;
-    let logs = || cluster.members.iter().map(|member| member.consensus.log());
+    let logs = || cluster.members.iter().map(|member| member.consensus.core.log());
     let read_overtakes = async || {
-        let next = leader.log().last().unwrap().index + 1;
+        let next = leader.core.log().last().unwrap().index + 1;
         wait_for("the entry", || logs().all(|log| log.last().unwrap().index >= next).then_some(())).await;
-        leader.read_index().await.is_ok() && logs().all(|log| *log.durable().borrow() < next)
+        leader.reads.read_index().await.is_ok() && logs().all(|log| *log.durable().borrow() < next)
     };
     // The marks of the first write are flushed by then.
     advance(Duration::from_secs(5)).await;
-    assert!(tokio::join!(biased; read_overtakes(), leader.propose(put("k", "v"))).0);
+    assert!(tokio::join!(biased; read_overtakes(), leader.writes.propose(put("k", "v"))).0);
     cluster.stop().await;
 }
 
@@ -98,10 +98,11 @@ async fn a_voter_lets_an_earlier_candidate_go_first_but_not_for_ever() {
     }
     let voter = &cluster.members[second].consensus;
     // An entry of the stopped leader may still be on its way into the log.
-    let request =
-        || VoteRequest::new(Vote::new(99, cluster.members[first].id), voter.log().last().map(types::log_id));
-    let is_due = || voter.until_campaign() == Some(Duration::ZERO);
-    let grants = || voter.answer_pre_vote(&request()).vote_granted;
+    let request = || {
+        VoteRequest::new(Vote::new(99, cluster.members[first].id), voter.core.log().last().map(types::log_id))
+    };
+    let is_due = || voter.leadership.until_campaign() == Some(Duration::ZERO);
+    let grants = || voter.leadership.answer_pre_vote(&request()).vote_granted;
     wait_for("its turn", || is_due().then_some(())).await;
     wait_for("it to yield", || (is_due() && grants() && !is_due()).then_some(())).await;
     wait_for("its turn, although the other still asks", || (grants() && is_due()).then_some(())).await;
@@ -123,7 +124,7 @@ async fn a_new_leader_does_not_search_the_log_of_its_voter() {
                 cluster.converge().await;
                 cluster.isolate(behind);
             }
-            cluster.members[old].consensus.propose(put("k", &"v".repeat(VALUE_BYTES))).await.unwrap();
+            cluster.members[old].consensus.writes.propose(put("k", &"v".repeat(VALUE_BYTES))).await.unwrap();
         }
         cluster.members[old].stop().await;
         cluster.rejoin(behind);

@@ -44,23 +44,24 @@ pub(super) fn linked_snapshots() -> Setup {
 pub(super) async fn outgrow(cluster: &Cluster, from: usize) {
     let value = "x".repeat(4_000);
     for number in 0..2 * limits::APPEND_BYTES / value.len() {
-        cluster.members[from].consensus.propose(put(&format!("key-{number}"), &value)).await.unwrap();
+        cluster.members[from].consensus.writes.propose(put(&format!("key-{number}"), &value)).await.unwrap();
     }
     let consensus = &cluster.members[from].consensus;
-    wait_for("the log to be cut", || consensus.log().purged().filter(|purged| purged.index > 20)).await;
+    wait_for("the log to be cut", || consensus.core.log().purged().filter(|purged| purged.index > 20)).await;
 }
 
 /// Puts all entries into a snapshot, and removes them from the log.
 async fn only_in_snapshot(consensus: &Consensus) {
-    let is_cut =
-        || consensus.log().purged().map(|purged| purged.index) >= consensus.snapshots().newest_index();
+    let is_cut = || {
+        consensus.core.log().purged().map(|purged| purged.index) >= consensus.core.snapshots().newest_index()
+    };
     let all = async {
-        while consensus.has_newer_than_snapshot() || !is_cut() {
+        while consensus.log_keeper.has_newer_than_snapshot() || !is_cut() {
             // A snapshot without new entries would only replace the previous one.
-            if consensus.has_newer_than_snapshot() {
-                assert!(consensus.make_snapshot().await);
+            if consensus.log_keeper.has_newer_than_snapshot() {
+                assert!(consensus.log_keeper.make_snapshot().await);
             }
-            consensus.cut_all_of_log().await;
+            consensus.log_keeper.cut_all_of_log().await;
             // Polls, because a snapshot that was running holds fewer entries, and entries on their way to a
             // peer are not cut yet.
             advance(Duration::from_millis(5)).await;
@@ -70,7 +71,7 @@ async fn only_in_snapshot(consensus: &Consensus) {
 }
 
 pub(super) fn compact_all(consensus: &Consensus) -> Request {
-    let revision = consensus.position().revision;
+    let revision = consensus.reads.position().revision;
     Request::anonymous(Command::Compact(Compact { revision, physical: false }))
 }
 
@@ -105,7 +106,7 @@ async fn a_member_that_lags_catches_up_by_snapshot() {
     cluster.converge().await;
     received(&cluster.members[away]).await;
     // After the snapshot, the member gets events as usual.
-    cluster.members[away].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[away].consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     cluster.stop().await;
 }
@@ -117,7 +118,7 @@ async fn a_damaged_snapshot_that_somebody_needs_is_made_anew() {
     // Either member may become the leader.
     for member in [away + 1, away + 2] {
         let member = &cluster.members[member % 3];
-        let file = member.consensus.snapshots().files().newest().unwrap().unwrap();
+        let file = member.consensus.core.snapshots().files().newest().unwrap().unwrap();
         member.files.corrupt(&file.path, 5_000).unwrap();
     }
     cluster.rejoin(away);
@@ -135,7 +136,12 @@ async fn a_transfer_that_breaks_off_goes_on_where_it_was() {
     cluster.isolate(away);
     let value = "x".repeat(100_000);
     for number in 0..40 {
-        cluster.members[leader].consensus.propose(put(&format!("big-{number}"), &value)).await.unwrap();
+        cluster.members[leader]
+            .consensus
+            .writes
+            .propose(put(&format!("big-{number}"), &value))
+            .await
+            .unwrap();
     }
     only_in_snapshot(&cluster.members[leader].consensus).await;
     // No connection carries the whole snapshot, so it arrives only if each transfer continues the previous
@@ -163,29 +169,29 @@ async fn what_is_kept_behind_a_snapshot_is_bounded_in_bytes_and_goes_where_room_
     let value = "x".repeat(4_000);
     // All writes are to one key, which keeps the snapshots small.
     for _ in 0..100 {
-        consensus.propose(put("key", &value)).await.unwrap();
-        consensus.propose(compact_all(consensus)).await.unwrap();
+        consensus.writes.propose(put("key", &value)).await.unwrap();
+        consensus.writes.propose(compact_all(consensus)).await.unwrap();
     }
     let kept = || {
-        let snapshot = consensus.snapshots().newest_index()?;
-        Some((snapshot, consensus.log().bytes() - consensus.log().bytes_from(snapshot + 1)))
+        let snapshot = consensus.core.snapshots().newest_index()?;
+        Some((snapshot, consensus.core.log().bytes() - consensus.core.log().bytes_from(snapshot + 1)))
     };
     let snapshot = wait_for("the log to be cut", || {
-        consensus.log().purged()?;
+        consensus.core.log().purged()?;
         kept().filter(|(_, kept)| *kept <= 64 << 10).map(|(snapshot, _)| snapshot)
     })
     .await;
     let made = cluster.members[leader].metrics.snapshots_made.get();
     assert!(kept().is_some_and(|(_, kept)| kept > 32 << 10), "{:?}: it is for those who lag", kept());
     assert!(made < 20, "400 kB in pieces of 64 KiB took {made} snapshots");
-    let before = consensus.log().bytes();
-    consensus.cut_all_of_log().await;
-    wait_for("the log to be cut", || consensus.log().purged().filter(|purged| purged.index >= snapshot))
+    let before = consensus.core.log().bytes();
+    consensus.log_keeper.cut_all_of_log().await;
+    wait_for("the log to be cut", || consensus.core.log().purged().filter(|purged| purged.index >= snapshot))
         .await;
-    wait_for("its files to go", || (consensus.log().bytes() < before).then_some(())).await;
+    wait_for("its files to go", || (consensus.core.log().bytes() < before).then_some(())).await;
     // The second call has nothing to cut.
-    consensus.cut_all_of_log().await;
-    consensus.propose(put("k", "v")).await.unwrap();
+    consensus.log_keeper.cut_all_of_log().await;
+    consensus.writes.propose(put("k", "v")).await.unwrap();
     cluster.converge().await;
     cluster.stop().await;
 }
@@ -236,10 +242,10 @@ fn made(cluster: ClusterId, last: LogId) -> Vec<u8> {
 async fn snapshots_that_no_leader_can_have_sent_are_refused_and_leave_nothing() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    cluster.members[leader].consensus.propose(put("k", "v")).await.unwrap();
+    cluster.members[leader].consensus.writes.propose(put("k", "v")).await.unwrap();
     let revision = cluster.converge().await;
     let (from, target) = (cluster.members[leader].id, &cluster.members[(leader + 1) % 3]);
-    let term = target.consensus.position().term;
+    let term = target.consensus.reads.position().term;
     let mut damaged = made(CLUSTER, LogId { term, index: 900 });
     let middle = damaged.len() / 2;
     damaged[middle] ^= 1;
@@ -254,7 +260,7 @@ async fn snapshots_that_no_leader_can_have_sent_are_refused_and_leave_nothing() 
         assert!(files.list(&root().join("snapshots")).unwrap().is_empty(), "{what}: {refused}");
         assert!(files.list(&root().join("incoming")).unwrap().is_empty(), "{what}: {refused}");
     }
-    assert_eq!(target.consensus.failure(), None);
+    assert_eq!(target.consensus.core.failure(), None);
     assert_eq!(cluster.converge().await, revision);
     cluster.stop().await;
 }
@@ -263,17 +269,17 @@ async fn snapshots_that_no_leader_can_have_sent_are_refused_and_leave_nothing() 
 async fn a_disk_that_is_nearly_full_makes_no_snapshot_and_stops_nobody() {
     let cluster = Cluster::with(1, small_logs()).await;
     let member = &cluster.members[0];
-    member.consensus.propose(put("k", "v")).await.unwrap();
+    member.consensus.writes.propose(put("k", "v")).await.unwrap();
     // The snapshot alone would fit, but the log needs space as well.
     member.files.set_free(limits::SPARE_BYTES);
-    member.consensus.raft().trigger().snapshot().await.unwrap();
-    wait_for("the attempt", || member.consensus.snapshots().lacks_room().then_some(())).await;
-    assert_eq!(member.consensus.snapshots().newest_index(), None);
+    member.consensus.core.raft().trigger().snapshot().await.unwrap();
+    wait_for("the attempt", || member.consensus.core.snapshots().lacks_room().then_some(())).await;
+    assert_eq!(member.consensus.core.snapshots().newest_index(), None);
     member.files.set_free(1 << 30);
-    member.consensus.propose(put("k", "w")).await.unwrap();
-    member.consensus.raft().trigger().snapshot().await.unwrap();
-    wait_for("the snapshot", || member.consensus.snapshots().newest_index()).await;
-    assert_eq!(member.consensus.failure(), None);
+    member.consensus.writes.propose(put("k", "w")).await.unwrap();
+    member.consensus.core.raft().trigger().snapshot().await.unwrap();
+    wait_for("the snapshot", || member.consensus.core.snapshots().newest_index()).await;
+    assert_eq!(member.consensus.core.failure(), None);
     cluster.stop().await;
 }
 
@@ -282,15 +288,18 @@ async fn a_compaction_that_empties_no_file_asks_a_nearly_full_disk_for_no_snapsh
     let cluster = Cluster::with(1, linked_snapshots()).await;
     let (consensus, files) = (&cluster.members[0].consensus, &cluster.members[0].files);
     for key in 0..200 {
-        consensus.propose(put(&format!("k{key}"), &"v".repeat(4_000))).await.unwrap();
+        consensus.writes.propose(put(&format!("k{key}"), &"v".repeat(4_000))).await.unwrap();
     }
-    consensus.make_snapshot().await;
+    consensus.log_keeper.make_snapshot().await;
     advance(Duration::from_secs(2)).await;
-    assert!(consensus.snapshots().files().unshared_bytes() > 0, "it has a copy of its last page");
+    assert!(consensus.core.snapshots().files().unshared_bytes() > 0, "it has a copy of its last page");
     files.set_free(limits::SPARE_BYTES / 2);
-    consensus.propose(compact_all(consensus)).await.unwrap();
-    wait_for("the compaction", || (!consensus.machine().figures().is_compacting()).then_some(())).await;
-    assert_eq!((consensus.metrics().snapshots_made.get(), consensus.snapshots().lacks_room()), (1, false));
+    consensus.writes.propose(compact_all(consensus)).await.unwrap();
+    wait_for("the compaction", || (!consensus.core.machine().figures().is_compacting()).then_some(())).await;
+    assert_eq!(
+        (consensus.core.metrics().snapshots_made.get(), consensus.core.snapshots().lacks_room()),
+        (1, false)
+    );
     cluster.stop().await;
 }
 
@@ -509,11 +518,13 @@ async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
     let [leader, target, _] = cluster.roles().await;
     cluster.stall_log(target);
     let (leader, target) = (&cluster.members[leader], &cluster.members[target]);
-    leader.consensus.propose(put("k", "not on the target's disk")).await.unwrap();
-    let last = leader.consensus.committed().unwrap();
-    wait_for("the target to know the commit", || (target.consensus.committed() >= Some(last)).then_some(()))
-        .await;
-    assert!(target.consensus.log().on_disk().1 < Some(last));
+    leader.consensus.writes.propose(put("k", "not on the target's disk")).await.unwrap();
+    let last = leader.consensus.core.committed().unwrap();
+    wait_for("the target to know the commit", || {
+        (target.consensus.core.committed() >= Some(last)).then_some(())
+    })
+    .await;
+    assert!(target.consensus.core.log().on_disk().1 < Some(last));
     // The member already has all entries of the snapshot, and does not install it.
     let bytes = made(CLUSTER, last);
     let mut sent = Box::pin(send(target, leader.id, &bytes, last.term));
@@ -521,7 +532,7 @@ async fn the_answer_to_a_snapshot_waits_for_what_it_claims() {
     assert!(early.is_err(), "answered before it was on disk: {early:?}");
     cluster.resume_disks();
     sent.await.unwrap();
-    assert!(target.consensus.log().on_disk().1 >= Some(last));
+    assert!(target.consensus.core.log().on_disk().1 >= Some(last));
     cluster.stop().await;
 }
 
@@ -541,11 +552,11 @@ async fn a_read_index_is_committed() {
     cluster.isolate(old);
     cluster.leader_among(&[next, away]).await;
     let consensus = &cluster.members[next].consensus;
-    let committed = consensus.committed().unwrap().index;
-    assert!(committed < consensus.position().last_index, "its first entry is not committed");
-    let read = consensus.read_index().await;
+    let committed = consensus.core.committed().unwrap().index;
+    assert!(committed < consensus.reads.position().last_index, "its first entry is not committed");
+    let read = consensus.reads.read_index().await;
     assert!(!read.as_ref().is_ok_and(|index| *index > committed), "{read:?}, and {committed} is committed");
     cluster.rejoin(old);
-    consensus.barrier().await.unwrap();
+    consensus.reads.barrier().await.unwrap();
     cluster.stop().await;
 }

@@ -9,7 +9,7 @@ use crate::world::{World, dice};
 
 /// Returns the value that a linearizable read of `k` has at once.
 fn at_once(consensus: &Consensus) -> Option<String> {
-    let found = consensus.get_cached(&get("k"), true)?;
+    let found = consensus.reads.get_cached(&get("k"), true)?;
     Some(String::from_utf8(found.kvs[0].value.to_vec()).unwrap())
 }
 
@@ -19,10 +19,10 @@ async fn alone(learners: bool) -> (Cluster, Consensus) {
     let leader = cluster.members[0].consensus.clone();
     let mut all = types::nodes(nodes(&cluster));
     let others = all.split_off(&cluster.members[1].id);
-    leader.raft().initialize(all).await.unwrap();
-    leader.propose(put("k", "old")).await.unwrap();
+    leader.core.raft().initialize(all).await.unwrap();
+    leader.writes.propose(put("k", "old")).await.unwrap();
     for (id, node) in others.into_iter().filter(|_| learners) {
-        leader.raft().add_learner(id, node, true).await.unwrap();
+        leader.core.raft().add_learner(id, node, true).await.unwrap();
     }
     advance(MOMENT).await;
     assert_eq!(at_once(&leader).as_deref(), Some("old"));
@@ -39,7 +39,7 @@ async fn a_write_in_flight_holds_up_reads_only_if_a_learner_could_answer_it() {
             assert_eq!(at_once(&leader).as_deref(), during);
             cluster.resume_disks();
         };
-        tokio::join!(leader.propose(put("k", "new")), look).0.unwrap();
+        tokio::join!(leader.writes.propose(put("k", "new")), look).0.unwrap();
         advance(MOMENT).await;
         assert_eq!(at_once(&leader).as_deref(), Some("new"));
         cluster.stop().await;
@@ -57,14 +57,14 @@ async fn a_former_sole_voter_does_not_answer_beside_its_successor() {
         assert_eq!(at_once(&old), None, "the change is open");
         cluster.rejoin(0);
     };
-    tokio::join!(old.raft().change_membership(voters, true), look).0.unwrap();
+    tokio::join!(old.core.raft().change_membership(voters, true), look).0.unwrap();
     advance(MOMENT).await;
     cluster.partition(0);
     let new = cluster.leader_among(&[1, 2]).await;
-    cluster.members[new].consensus.propose(put("k", "new")).await.unwrap();
+    cluster.members[new].consensus.writes.propose(put("k", "new")).await.unwrap();
     assert_eq!(at_once(&old), None);
     assert_eq!(
-        old.get_cached(&get("k"), false).unwrap().kvs[0].value,
+        old.reads.get_cached(&get("k"), false).unwrap().kvs[0].value,
         "old",
         "a serializable read may be old"
     );

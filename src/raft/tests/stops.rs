@@ -28,7 +28,7 @@ async fn errors_of_stop(cluster: &Cluster, member: usize) -> String {
     advance(SLOW_STEP / 20).await;
     let consensus = &cluster.members[member].consensus;
     consensus.shutdown().await;
-    consensus.machine().engine().close().unwrap();
+    consensus.core.machine().engine().close().unwrap();
     advance(2 * SLOW_STEP).await;
     std::io::read_to_string(log).unwrap()
 }
@@ -38,15 +38,15 @@ async fn a_stop_finishes_one_entry_and_leaves_the_others_to_the_next_start() {
     let mut cluster = Cluster::start(3).await;
     let [leader, follower, _] = cluster.roles().await;
     let (writer, stopped) = (&cluster.members[leader].consensus, &cluster.members[follower].consensus);
-    let before = stopped.machine().figures().revision;
-    let long = writer.propose(put("long", &"x".repeat(Threshold::LongApplyBytes.get())));
-    tokio::join!(begin_slow_step(&cluster, follower, || stopped.machine().is_busy()), long).1.unwrap();
-    writer.propose(put("short", "v")).await.unwrap();
-    wait_for("the commit", || (stopped.committed() >= writer.committed()).then_some(())).await;
-    assert!(stopped.machine().is_busy());
+    let before = stopped.core.machine().figures().revision;
+    let long = writer.writes.propose(put("long", &"x".repeat(Threshold::LongApplyBytes.get())));
+    tokio::join!(begin_slow_step(&cluster, follower, || stopped.core.machine().is_busy()), long).1.unwrap();
+    writer.writes.propose(put("short", "v")).await.unwrap();
+    wait_for("the commit", || (stopped.core.committed() >= writer.core.committed()).then_some(())).await;
+    assert!(stopped.core.machine().is_busy());
 
     assert_eq!(errors_of_stop(&cluster, follower).await, "");
-    assert_eq!(stopped.machine().figures().revision, before + 1);
+    assert_eq!(stopped.core.machine().figures().revision, before + 1);
     cluster.members[follower].restart_with(Setup::default()).await;
     cluster.rejoin(follower);
     assert_eq!(cluster.converge().await, before + 2);

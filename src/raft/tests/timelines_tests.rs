@@ -15,8 +15,8 @@ use crate::env::simulated_files::SimulatedFiles;
 async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
     let (cluster, leader) = three_written().await;
     let consensus = &cluster.members[leader].consensus;
-    let before = consensus.machine().figures().revision;
-    consensus.propose(put("a", "1")).await.unwrap();
+    let before = consensus.core.machine().figures().revision;
+    consensus.writes.propose(put("a", "1")).await.unwrap();
 
     let files = SimulatedFiles::new(1);
     files.create_dir_all(Path::new("/backups")).unwrap();
@@ -35,7 +35,7 @@ async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
         supersedes: Vec::new(),
     };
     duties::start(consensus, &tuning, false, crate::config::HistoryMemory::Bytes(0), volume, surroundings);
-    let timeline = wait_for("a timeline begins", || consensus.machine().figures().timeline).await;
+    let timeline = wait_for("a timeline begins", || consensus.core.machine().figures().timeline).await;
     assert!(timeline.start <= before && timeline.fork == before + 1, "{timeline:?}");
     cluster.stop().await;
 }

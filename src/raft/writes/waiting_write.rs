@@ -4,8 +4,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
 use crate::metrics::running::{self, Stage};
+use crate::raft::core::Core;
 use crate::raft::entry_times::WriteTimes;
-use crate::raft::handle::Consensus;
 
 /// Returns the stage in which a log is stuck whose last entries have these indexes.
 fn stuck(last: u64, durable: u64, committed: u64) -> Stage {
@@ -21,7 +21,7 @@ fn stuck(last: u64, durable: u64, committed: u64) -> Stage {
 /// A write that waits for its answer. If it is dropped without one, the stage in which the log is stuck took all
 /// the time.
 pub(super) struct WaitingWrite<'a> {
-    consensus: &'a Consensus,
+    core: &'a Core,
     /// Whether this member leads.
     is_leader: bool,
     since: Instant,
@@ -29,8 +29,8 @@ pub(super) struct WaitingWrite<'a> {
 }
 
 impl<'a> WaitingWrite<'a> {
-    pub(in crate::raft) fn new(consensus: &'a Consensus, is_leader: bool) -> Self {
-        Self { consensus, is_leader, since: Instant::now(), has_answer: false }
+    pub(in crate::raft) fn new(core: &'a Core, is_leader: bool) -> Self {
+        Self { core, is_leader, since: Instant::now(), has_answer: false }
     }
 
     /// Notes the stages of the answered write for the request that this task serves.
@@ -49,8 +49,8 @@ impl Drop for WaitingWrite<'_> {
             return;
         }
         let stage = if self.is_leader {
-            let log = self.consensus.log();
-            let committed = self.consensus.raft().metrics().borrow_watched().local_committed;
+            let log = self.core.log();
+            let committed = self.core.raft().metrics().borrow_watched().local_committed;
             stuck(
                 log.last().map_or(0, |id| id.index),
                 *log.durable().borrow(),

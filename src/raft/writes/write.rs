@@ -5,6 +5,7 @@
 //! caller gets [`Error::OutcomeUnknown`], because a second attempt could apply the request twice.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
@@ -15,6 +16,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::Writes;
 use super::waiting_write::WaitingWrite;
 use crate::budget::{Share, Turn};
 use crate::error::Error;
@@ -22,18 +24,20 @@ use crate::identity::{Level, NodeId};
 use crate::limits::{self, Threshold};
 use crate::metrics::running::{self, Stage};
 use crate::mvcc::check;
-use crate::mvcc::command::{Command, Outcome, Request};
+use crate::mvcc::cluster::ClusterCommand;
+use crate::mvcc::command::{Command, Outcome, Refusal, Reply, Request};
 use crate::proto::lists::{self, Allowance};
 use crate::proto::log;
 use crate::raft::adapters::state_machine::wait_applied;
 use crate::raft::callers::CallerKind;
 use crate::raft::codec::{self, Inbound, Outbound, Stamp};
+use crate::raft::core::full_or_closed;
 use crate::raft::entry_times::WriteTimes;
-use crate::raft::handle::{Consensus, full_or_closed};
 use crate::raft::machine::{Expected, Fate, LongRead, operations};
 use crate::raft::messages::wire::{Applied, Proposed};
 use crate::raft::proposals::forward::{Forwarded, LeaderRequest, PendingForward};
 use crate::raft::proposals::proposer::{Pending, ReplyTo};
+use crate::raft::quota::Fit;
 use crate::raft::space::room::Growth;
 use crate::raft::store::partial::{Lists, Written, unanswered};
 
@@ -51,7 +55,7 @@ fn check_size(bytes: usize) -> Result<(), Error> {
 
 /// Waits for the leader's answer to a write, or for what this member's own log shows of it.
 async fn outcome(
-    consensus: &Consensus,
+    writes: &Writes,
     mut answer: oneshot::Receiver<Proposed>,
     mut expected: Expected<'_>,
 ) -> Result<Sent, Error> {
@@ -71,7 +75,7 @@ async fn outcome(
         biased;
         answer = &mut answer => match answered(answer) {
             Err(error) if error.is_outcome_unknown() => {
-                known(Box::pin(consensus.fate_without_answer(&mut expected)).await).unwrap_or(Err(error))
+                known(Box::pin(writes.fate_without_answer(&mut expected)).await).unwrap_or(Err(error))
             }
             result => result,
         },
@@ -82,16 +86,21 @@ async fn outcome(
     }
 }
 
-impl Consensus {
+impl Writes {
+    /// Proposes a request of this member itself, and returns the whole reply with its term.
+    pub(crate) async fn propose(self: &Arc<Self>, request: Request) -> Result<(Reply, u64), Error> {
+        self.write_for(CallerKind::Member, request, None).await?.whole().await
+    }
+
     /// Proposes a request of this member itself, which waits for no client. Returns its reply, with the entry that
     /// applied it. While there is no leader, it waits for one until `deadline`.
     pub(crate) async fn propose_until(&self, request: Request, deadline: Instant) -> Result<Applied, Error> {
-        self.wait_for_floor(deadline).await?;
+        self.core.wait_for_floor(deadline).await?;
         let growth = self.check_command(&request.command)?;
         let (mut applied, reading) =
             self.send(CallerKind::Member, Outbound::new(request), growth, deadline).await?;
         if let (Ok(reply), Some(reading)) = (&mut applied.reply, reading) {
-            let collected = Lists::new(&self.inner.machine, reading).collect(&mut reply.outcome);
+            let collected = Lists::new(self.core.machine(), reading).collect(&mut reply.outcome);
             collected.await.map_err(|error| unanswered(&error))?;
         }
         Ok(applied)
@@ -99,14 +108,14 @@ impl Consensus {
 
     /// Checks a request of `caller`, and proposes it in the turn of `share`.
     pub(in crate::raft) fn write_for<'a>(
-        &'a self,
+        self: &'a Arc<Self>,
         caller: CallerKind<'a>,
         request: Request,
         share: Option<&'a Share>,
     ) -> BoxFuture<'a, Result<Written, Error>> {
         Box::pin(async move {
-            let machine = &self.inner.machine;
-            let mut timed = self.inner.metrics.request(operations::kind(&request.command));
+            let machine = self.core.machine();
+            let mut timed = self.core.metrics().request(operations::kind(&request.command));
             let sent =
                 self.check_and_propose(caller, request, share.unwrap_or_else(|| machine.own_share())).await;
             timed.ends(sent.as_ref().is_ok_and(|(applied, _)| applied.reply.is_ok()));
@@ -117,14 +126,21 @@ impl Consensus {
     }
 
     async fn check_and_propose(
-        &self,
+        self: &Arc<Self>,
         caller: CallerKind<'_>,
         request: Request,
         share: &Share,
     ) -> Result<Sent, Error> {
-        self.wait_for_floor(Instant::now() + limits::REQUEST_TIMEOUT).await?;
+        self.core.wait_for_floor(Instant::now() + limits::REQUEST_TIMEOUT).await?;
         self.check_backlog()?;
-        let _room = self.check_room(&request.command).await?;
+        if let Command::Cluster(ClusterCommand::Alarm(alarm)) = &request.command {
+            // Boxed, because it would enlarge the future of every write.
+            Box::pin(self.guard_alarm(*alarm)).await?;
+        }
+        let Fit::Fits(_room) = self.quota.check_room(&request.command).await? else {
+            self.raise_for_quota().await;
+            return Err(Refusal::NoSpace.into());
+        };
         let physical = if let Command::Compact(compact) = &request.command {
             compact.physical.then_some(compact.revision)
         } else {
@@ -134,8 +150,8 @@ impl Consensus {
         if let Some(revision) = physical.filter(|_| written.0.reply.is_ok()) {
             // As in etcd, without a time limit: a large store takes longer than a request. The client can give up.
             tokio::select! {
-                () = self.inner.machine.wait_compacted_on_disk(revision) => {}
-                () = self.inner.cancel.cancelled() => {
+                () = self.core.machine().wait_compacted_on_disk(revision) => {}
+                () = self.core.stopping().cancelled() => {
                     let why = "compacted, but this member stopped before the old records were removed";
                     return Err(Error::OutcomeUnknown(why.into()));
                 }
@@ -163,9 +179,9 @@ impl Consensus {
         if !command.may_visit_many() {
             return 0;
         }
-        self.inner.machine.wait_idle().await;
-        self.inner
-            .machine
+        self.core.machine().wait_idle().await;
+        self.core
+            .machine()
             .with_state(|state| state.keys_visited(command, false, Threshold::LongApplyKeys.get()))
     }
 
@@ -179,13 +195,17 @@ impl Consensus {
         }
         let _waiting = running::enter(Stage::Queue);
         loop {
-            let applied = self.inner.machine.applied();
+            let applied = self.core.machine().applied();
             let granted = tokio::time::timeout_at(deadline, &mut turn).await;
-            if self.inner.machine.applied() != applied && came.elapsed() < limits::UNREAD_TIMEOUT {
+            if self.core.machine().applied() != applied && came.elapsed() < limits::UNREAD_TIMEOUT {
                 deadline = Instant::now() + limits::REQUEST_TIMEOUT;
             }
             if Instant::now() >= deadline {
-                return Err(if self.leader_is_alive() { Error::TooManyRequests } else { Error::NoLeader });
+                return Err(if self.peers.leader_is_alive() {
+                    Error::TooManyRequests
+                } else {
+                    Error::NoLeader
+                });
             }
             if let Ok(turn) = granted {
                 return Ok((turn, deadline));
@@ -206,12 +226,13 @@ impl Consensus {
         let mut request = request.encode(self.compresses());
         let (length, is_own) = (request.len(), matches!(caller, CallerKind::Member));
         loop {
-            let (leader, term) = if is_own { self.leader_and_term() } else { self.route().leader_and_term() };
+            let (leader, term) =
+                if is_own { self.core.leader_and_term() } else { self.peers.route().leader_and_term() };
             let attempt = match leader {
                 Some(leader) => {
-                    let stamp = Stamp::new(self.inner.next_write.fetch_add(1, Ordering::Relaxed), term);
+                    let stamp = Stamp::new(self.next_write.fetch_add(1, Ordering::Relaxed), term);
                     request = stamp.put_on(request, length);
-                    match self.inner.machine.own_writes().expect(stamp) {
+                    match self.core.machine().own_writes().expect(stamp) {
                         None => Err(Error::NoLeader),
                         Some(expected) => {
                             self.propose_at(leader, request.clone(), expected, size, deadline).await
@@ -230,9 +251,9 @@ impl Consensus {
                 }
             }
             if is_own {
-                self.wait_for_another_leader(leader, deadline, Error::NoLeader).await?;
+                self.core.wait_for_another_leader(leader, deadline, Error::NoLeader).await?;
             } else {
-                self.wait_for_another_route(leader, deadline, Error::NoLeader).await?;
+                self.peers.wait_for_another_route(leader, deadline, Error::NoLeader).await?;
             }
         }
     }
@@ -241,20 +262,20 @@ impl Consensus {
     /// find what it wrote. The write is done in any case, so a follower that lags must not turn it into an error.
     async fn wait_for_own_apply(&self, caller: CallerKind<'_>, write: &Applied, deadline: Instant) {
         let index = write.index;
-        let machine = &self.inner.machine;
+        let machine = self.core.machine();
         if machine.applied().is_some_and(|applied| applied.index >= index) {
             return;
         }
         // A new lease already ages at the leader, and its owner cannot renew it before this answer.
         let is_grant =
             write.reply.as_ref().is_ok_and(|reply| matches!(reply.outcome, Outcome::Granted { .. }));
-        let is_sick = async { self.watch_sickness().wait_for(Option::is_some).await.is_ok() };
+        let is_sick = async { self.sickness.clone().wait_for(Option::is_some).await.is_ok() };
         let _applying = running::enter(Stage::Apply);
         tokio::select! {
             biased;
             _ = tokio::time::timeout_at(deadline, wait_applied(machine, index)) => {}
             () = caller.dismissed(|faults| faults.has_sick_disk) => {
-                self.inner.answered_early.fetch_max(index, Ordering::AcqRel);
+                self.reads.note_answered_early(index);
             }
             true = is_sick, if is_grant => {}
         }
@@ -264,14 +285,14 @@ impl Consensus {
     /// may never show it. So this gives up when the leader has had time for the write, and all that is committed by
     /// then is applied here.
     async fn fate_without_answer(&self, expected: &mut Expected<'_>) -> Fate {
-        let patience = self.inner.liveness.election_max + self.inner.liveness.slack();
+        let patience = self.peers.liveness().election_max + self.peers.liveness().slack();
         if let Ok(fate) = tokio::time::timeout(patience, expected.fate()).await {
             return fate;
         }
         tokio::select! {
             fate = expected.fate() => fate,
             // The barrier outlasts an election. Whether it passes or fails, there is nothing more to wait for.
-            _ = self.barrier() => expected.fate().now_or_never().unwrap_or(Fate::Unknown),
+            _ = self.reads.barrier() => expected.fate().now_or_never().unwrap_or(Fate::Unknown),
         }
     }
 
@@ -285,10 +306,10 @@ impl Consensus {
     }
 
     fn check_level(&self, needed: Level) -> Result<(), Error> {
-        if needed > self.level() {
+        if needed > self.core.level() {
             let text = format!(
                 "not every member can read this request, which needs {needed}; the cluster is at {}",
-                self.level()
+                self.core.level()
             );
             return Err(Error::Invalid(text));
         }
@@ -303,23 +324,22 @@ impl Consensus {
         (raw_bytes, growth): (usize, Growth),
         deadline: Instant,
     ) -> Result<Sent, Error> {
-        if self.inner.cancel.is_cancelled() {
+        if self.core.stopping().is_cancelled() {
             return Err(Error::Stopped);
         }
-        let queues = &self.inner.queues;
-        let held = queues.waiting.enter(raw_bytes)?;
+        let held = self.waiting.enter(raw_bytes)?;
         let (reply, answer) = oneshot::channel();
         let reply = ReplyTo::caller(reply);
-        let is_mine = leader == self.inner.mine.node;
+        let is_mine = leader == self.core.id();
         if is_mine {
             let pending = Pending { request, growth, reply, held };
-            queues.proposals.try_send(pending).map_err(|error| full_or_closed(&error))?;
+            self.proposals.try_send(pending).map_err(|error| full_or_closed(&error))?;
         } else {
             let waiting = PendingForward { request: LeaderRequest::Propose(request), reply, _held: held };
             let forwarded = Forwarded { leader, waiting };
-            queues.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
+            self.forwards.try_send(forwarded).map_err(|error| full_or_closed(&error))?;
         }
-        let waiting = WaitingWrite::new(self, is_mine);
+        let waiting = WaitingWrite::new(&self.core, is_mine);
         let Ok(written) = tokio::time::timeout_at(deadline, outcome(self, answer, expected)).await else {
             return Err(Error::OutcomeUnknown("the deadline passed before the answer came".into()));
         };
@@ -329,9 +349,9 @@ impl Consensus {
 
     /// Refuses a new request while this member has applied far fewer entries than its log holds, as etcd
     /// does.
-    pub(in crate::raft) fn check_backlog(&self) -> Result<(), Error> {
-        let applied = self.inner.machine.applied().map_or(0, |id| id.index);
-        let metrics = self.inner.raft.metrics();
+    fn check_backlog(&self) -> Result<(), Error> {
+        let applied = self.core.machine().applied().map_or(0, |id| id.index);
+        let metrics = self.core.raft().metrics();
         let last = metrics.borrow_watched().last_log_index.unwrap_or(0);
         if last.saturating_sub(applied) > limits::APPLY_GAP_ENTRIES {
             return Err(Error::TooManyRequests);
@@ -356,11 +376,10 @@ impl Consensus {
                 return reply.answer(Err(Error::Invalid(error.to_string())));
             }
         };
-        match self.inner.queues.waiting.enter(raw_bytes) {
+        match self.waiting.enter(raw_bytes) {
             Ok(held) => {
                 let pending = Pending { request, growth, reply, held };
-                if let Err(mpsc::error::SendError(pending)) = self.inner.queues.proposals.send(pending).await
-                {
+                if let Err(mpsc::error::SendError(pending)) = self.proposals.send(pending).await {
                     pending.reply.answer(Err(Error::Stopped));
                 }
             }

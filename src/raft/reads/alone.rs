@@ -4,38 +4,39 @@ use std::sync::atomic::Ordering;
 
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::Reads;
 use super::rule::{self, SoleVoter};
 use crate::mvcc::command::{Range, RangeResult};
-use crate::raft::handle::Consensus;
 use crate::raft::types;
 
-impl Consensus {
+impl Reads {
     /// Reads one key if that needs no wait: neither for a lock, nor for the disk, nor for a read index. The member must
     /// have caught up since its start.
     pub(crate) fn get_cached(&self, range: &Range, is_linearizable: bool) -> Option<RangeResult> {
         if !range.range_end.is_empty() || is_linearizable && !self.is_current_alone() {
             return None;
         }
-        self.machine().get_cached(range).filter(|_| !self.is_quarantined())
+        self.core.machine().get_cached(range).filter(|_| !self.core.is_quarantined())
     }
 
     /// Returns whether a read of the applied state is linearizable from now on, because this member is the only voter.
     fn is_current_alone(&self) -> bool {
-        self.sole_voter().is_some_and(rule::is_current_alone) && self.is_at_floor()
+        self.sole_voter().is_some_and(rule::is_current_alone) && self.core.is_at_floor()
     }
 
     /// Returns `None` unless this member runs, leads, and is the only voter in its metrics.
     fn sole_voter(&self) -> Option<SoleVoter> {
-        let metrics = self.raft().metrics();
-        let is_alone = |voters: &[std::collections::BTreeSet<_>]| matches!(voters, [voters] if voters.len() == 1 && voters.contains(&self.id()));
+        let metrics = self.core.raft().metrics();
+        let is_alone = |voters: &[std::collections::BTreeSet<_>]| matches!(voters, [voters] if voters.len() == 1 && voters.contains(&self.core.id()));
         // A member of a larger cluster learns that here, without a lock of the log.
         if !is_alone(metrics.borrow_watched().membership_config.get_joint_config()) {
             return None;
         }
         // Before the metrics, which must have caught up with them.
-        let (last, term) = (self.log().last()?, self.witnessed_term());
+        let (last, term) = (self.core.log().last()?, self.core.witnessed_term());
         let now = metrics.borrow_watched();
-        let leads = now.state.is_leader() && now.running_state.is_ok() && !self.inner.cancel.is_cancelled();
+        let leads =
+            now.state.is_leader() && now.running_state.is_ok() && !self.core.stopping().is_cancelled();
         if !leads || !is_alone(now.membership_config.get_joint_config()) {
             return None;
         }
@@ -46,8 +47,8 @@ impl Consensus {
             membership: now.membership_config.log_id().as_ref()?.index,
             has_learners: now.membership_config.nodes().nth(1).is_some(),
             committed: types::stored_log_id(now.local_committed.as_ref()?),
-            answered: self.inner.answered_early.load(Ordering::Acquire),
-            applied: self.machine().applied()?.index,
+            answered: self.answered_early.load(Ordering::Acquire),
+            applied: self.core.machine().applied()?.index,
         })
     }
 }

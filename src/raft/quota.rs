@@ -1,81 +1,110 @@
-//! The check of the quota and the alarms before a write is proposed, and the alarm NOSPACE when the quota is reached. With
+//! [`QuotaKeeper`]: the check of the quota and the alarms before a write is proposed. With
 //! `--compact-near-quota`, a write that does not fit waits for `duties::quota` instead.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::core::Core;
+use super::machine::quota_alarm;
+use super::reads::Reads;
+use super::space::free_space::FreeSpace;
+use super::space::headroom::Reservation;
+use super::space::room::Room;
+use super::store::DiskUse;
 use crate::error::Error;
 use crate::limits;
 use crate::metrics::running::{self, Stage};
-use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
-use crate::mvcc::cluster::ClusterCommand;
-use crate::mvcc::command::{Command, Outcome, Refusal, Request};
+use crate::mvcc::alarm::Alarm;
+use crate::mvcc::command::{Command, Refusal};
 use crate::mvcc::restore::RestoreCommand;
-use crate::raft::handle::Consensus;
-use crate::raft::machine::quota_alarm;
-use crate::raft::space::headroom::Reservation;
 use crate::status::{Quota, QuotaUse};
-use crate::supervisor::Task;
 
-impl Consensus {
+/// Whether a write fits below the quota.
+pub(super) enum Fit<'a> {
+    /// The caller keeps the reservation until the write has its answer.
+    Fits(Option<Reservation<'a>>),
+    /// The caller raises the alarm, which is a write itself.
+    Full,
+}
+
+/// The quota of a member, and the writes that wait for room.
+pub(crate) struct QuotaKeeper {
+    core: Arc<Core>,
+    reads: Arc<Reads>,
+    free_space: Arc<FreeSpace>,
+    room: Room,
+}
+
+impl QuotaKeeper {
+    /// `quota` is in bytes; a negative number means none.
+    pub(super) fn new(
+        core: &Arc<Core>,
+        reads: &Arc<Reads>,
+        free_space: &Arc<FreeSpace>,
+        quota: i64,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core: core.clone(),
+            reads: reads.clone(),
+            free_space: free_space.clone(),
+            room: Room::new(quota),
+        })
+    }
+
+    /// The room below the quota.
+    pub(crate) fn room(&self) -> &Room {
+        &self.room
+    }
+
     /// Refuses a command that an alarm forbids, or for which this member has no room. A command that passes
-    /// may still be refused when it is applied. The caller keeps the result until the command has its answer.
-    pub(in crate::raft) async fn check_room(
-        &self,
-        command: &Command,
-    ) -> Result<Option<Reservation<'_>>, Error> {
-        if let Command::Cluster(ClusterCommand::Alarm(alarm)) = command {
-            // Boxed, as is the wait below, because they would enlarge the future of every write.
-            Box::pin(self.guard_alarm(*alarm)).await?;
-        }
-        if self.inner.machine.refuses(command).is_some() {
+    /// may still be refused when it is applied.
+    pub(super) async fn check_room(&self, command: &Command) -> Result<Fit<'_>, Error> {
+        if self.core.machine().refuses(command).is_some() {
             // This member may lag and not know yet that the alarm was disarmed. A read index shows that, and
             // writes nothing to the log, whose volume may be full.
-            self.barrier().await?;
-            if let Some(refusal) = self.inner.machine.refuses(command) {
+            self.reads.barrier().await?;
+            if let Some(refusal) = self.core.machine().refuses(command) {
                 return Err(refusal.into());
             }
         }
         let cost = command.cost();
-        let room = &self.inner.room;
+        let room = &self.room;
         if cost == 0 {
             if matches!(command, Command::DeleteRange(_) | Command::Txn(_)) && self.holds_deletes() {
+                // Boxed, as are the waits below, because they would enlarge the future of every write.
                 Box::pin(self.wait_for_reserve()).await?;
             }
-            return Ok(None);
+            return Ok(Fit::Fits(None));
         }
         let is_portion = matches!(command, Command::Restore(RestoreCommand::Portion(_)));
-        if is_portion || room.headroom.is_enabled() && self.inner.machine.follows() {
-            return self.check_room_of_standby().map(|()| None);
+        if is_portion || room.headroom.is_enabled() && self.core.machine().follows() {
+            return self.check_room_of_standby().map(|()| Fit::Fits(None));
         }
         if self.awaits_memory() {
             Box::pin(self.wait_for_memory()).await;
         }
         if room.headroom.is_enabled() {
-            let reserved = match room.headroom.reserve(cost, self.inner.machine.figures().history_bytes) {
+            let reserved = match room.headroom.reserve(cost, self.core.machine().figures().history_bytes) {
                 None => Box::pin(self.wait_for_room(command, cost)).await?,
                 reserved => reserved,
             };
             if reserved.is_some() {
-                return Ok(reserved);
+                return Ok(Fit::Fits(reserved));
             }
         }
-        let Some(quota) = room.quota else { return Ok(None) };
+        let Some(quota) = room.quota else { return Ok(Fit::Fits(None)) };
         let reserved = match room.headroom.reserve_within(quota, cost, self.used_bytes()) {
             None => Box::pin(self.wait_for_other_writes(quota, cost)).await?,
             reserved => reserved,
         };
-        if reserved.is_none() {
-            self.raise_for_quota().await;
-            return Err(Refusal::NoSpace.into());
-        }
-        Ok(reserved)
+        Ok(if reserved.is_some() { Fit::Fits(reserved) } else { Fit::Full })
     }
 
     /// Without the alarm, the other voters have room, and this member's shortage is not its clients' concern.
     fn holds_deletes(&self) -> bool {
-        self.inner.machine.is_full() && self.free_space().is_reserve_spent()
+        self.core.machine().is_full() && self.free_space.is_reserve_spent()
     }
 
     /// Holds a delete while the reserve has only what compaction needs, because a deletion takes space until it is
@@ -84,7 +113,7 @@ impl Consensus {
         let deadline = Instant::now() + limits::RESERVE_PATIENCE;
         while self.holds_deletes() {
             if Instant::now() >= deadline {
-                let figures = self.inner.machine.figures();
+                let figures = self.core.machine().figures();
                 let is_compacted = figures.compacted >= figures.revision && !figures.is_compacting();
                 return if is_compacted { Ok(()) } else { Err(Refusal::NoSpace.into()) };
             }
@@ -97,8 +126,8 @@ impl Consensus {
     /// Refuses changes of a followed store while this one is larger than a source with the same quota can be. Raises no
     /// alarm, because only a compaction of the source makes room.
     fn check_room_of_standby(&self) -> Result<(), Error> {
-        let figures = self.inner.machine.figures();
-        match self.inner.room.check_quota(figures.history_bytes) {
+        let figures = self.core.machine().figures();
+        match self.room.check_quota(figures.history_bytes) {
             Ok(()) => Ok(()),
             Err(_) if figures.is_compacting() => Err(Error::TooManyRequests),
             Err(_) => Err(Refusal::NoSpace.into()),
@@ -107,7 +136,7 @@ impl Consensus {
 
     /// Returns the quota and its use, for the status.
     pub(crate) fn quota_status(&self) -> Option<Quota> {
-        let room = &self.inner.room;
+        let room = &self.room;
         Some(Quota {
             quota_bytes: room.quota?,
             used_bytes: self.used_bytes(),
@@ -117,7 +146,7 @@ impl Consensus {
 
     /// Returns the use of the quota if the cluster follows, and this member would have no room for a write as a primary.
     pub(crate) fn standby_excess(&self) -> Option<QuotaUse> {
-        let (machine, room) = (&self.inner.machine, &self.inner.room);
+        let (machine, room) = (self.core.machine(), &self.room);
         let quota_bytes = room.quota.filter(|_| machine.follows())?;
         let used_bytes =
             if room.headroom.is_enabled() { machine.figures().history_bytes } else { self.used_bytes() };
@@ -131,26 +160,25 @@ impl Consensus {
 
     /// Notes whether the standby is full at present. Call it periodically.
     pub(crate) fn note_standby_excess(&self) {
-        let (excess, mut since) = (self.standby_excess(), self.inner.room.full_since.lock());
+        let (excess, mut since) = (self.standby_excess(), self.room.full_since.lock());
         *since = excess.map(|_| since.unwrap_or_else(Instant::now));
     }
 
     /// Whether writes may soon be refused or wait: the store has three quarters of its quota, the volume has no room to
     /// restore it, or `duties::memory` is freeing memory.
-    pub(in crate::raft) fn is_short_of_room(&self) -> bool {
-        let room = &self.inner.room;
+    pub(super) fn is_short_of_room(&self) -> bool {
+        let room = &self.room;
         room.quota.is_some_and(|quota| self.used_bytes() >= quota - quota / 4)
-            || self.free_space().is_short()
-            || self.free_space().plan().restorable < self.inner.machine.figures().stored_bytes
+            || self.free_space.is_short()
+            || self.free_space.plan().restorable < self.core.machine().figures().stored_bytes
             || room.headroom.index_limit().is_some()
     }
 
     fn awaits_memory(&self) -> bool {
-        self.inner
-            .room
+        self.room
             .headroom
             .index_limit()
-            .is_some_and(|limit| self.inner.machine.figures().index_bytes > limit)
+            .is_some_and(|limit| self.core.machine().figures().index_bytes > limit)
     }
 
     /// Gives compaction time to free memory. It runs only between writes, so a fast writer would outrun it.
@@ -164,20 +192,20 @@ impl Consensus {
 
     /// Returns the size of the store, as the quota counts it without `--compact-near-quota`.
     fn used_bytes(&self) -> u64 {
-        let machine = &self.inner.machine;
-        self.inner.room.used(machine.figures().history_bytes, || machine.counted_size())
+        let machine = self.core.machine();
+        self.room.used(machine.figures().history_bytes, || machine.counted_size())
     }
 
     /// Waits while only the reservations of other writes keep a write from fitting. They are estimates, which must not
     /// raise the alarm. Returns `None` if the store itself has no room for the write.
     async fn wait_for_other_writes(&self, quota: u64, cost: u64) -> Result<Option<Reservation<'_>>, Error> {
-        let headroom = &self.inner.room.headroom;
+        let headroom = &self.room.headroom;
         let _waiting = running::enter(Stage::Queue);
         let wait = async {
             let _first = headroom.first.lock().await;
             loop {
                 // An entry that was being applied when the engine was asked may count twice.
-                self.inner.room.forget_size();
+                self.room.forget_size();
                 let used = self.used_bytes();
                 let reserved = headroom.reserve_within(quota, cost, used);
                 if reserved.is_some() || used.saturating_add(cost) >= quota {
@@ -188,15 +216,15 @@ impl Consensus {
             }
         };
         let wait = tokio::time::timeout(limits::QUOTA_WAIT, wait);
-        let waited = self.inner.cancel.run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
+        let waited = self.core.stopping().run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
         waited.map_err(|_| Error::TooManyRequests)
     }
 
     /// Waits until a write fits. Returns `None` if this member may not make room for it.
     async fn wait_for_room(&self, command: &Command, cost: u64) -> Result<Option<Reservation<'_>>, Error> {
-        let (machine, headroom) = (&self.inner.machine, &self.inner.room.headroom);
+        let (machine, headroom) = (self.core.machine(), &self.room.headroom);
         // This member may not have applied the deletes that have made room.
-        self.barrier().await?;
+        self.reads.barrier().await?;
         let since = machine.figures().revision;
         let _waiting = running::enter(Stage::Queue);
         let wait = async {
@@ -217,13 +245,13 @@ impl Consensus {
             }
         };
         let wait = tokio::time::timeout(limits::QUOTA_WAIT, wait);
-        let waited = self.inner.cancel.run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
+        let waited = self.core.stopping().run_until_cancelled(wait).await.ok_or(Error::Stopped)?;
         waited.map_err(|_| Error::TooManyRequests)?
     }
 
     /// See `Gate::room_without_history`.
-    pub(in crate::raft) async fn surveyed_room(&self, survey: Option<Duration>) -> u64 {
-        let (machine, headroom) = (&self.inner.machine, &self.inner.room.headroom);
+    pub(super) async fn surveyed_room(&self, survey: Option<Duration>) -> u64 {
+        let (machine, headroom) = (self.core.machine(), &self.room.headroom);
         let (since, deadline) = (machine.figures().revision, Instant::now() + survey.unwrap_or_default());
         loop {
             let figures = machine.figures();
@@ -237,19 +265,9 @@ impl Consensus {
         }
     }
 
-    /// Raises or disarms the guard of a client's alarm, before the alarm itself ([`quota_alarm`]).
-    async fn guard_alarm(&self, command: AlarmCommand) -> Result<(), Error> {
-        let Some(guard) = quota_alarm::guard_of(command.alarm) else { return Ok(()) };
-        let is_left = !command.raised && self.inner.machine.cluster().alarms.list().contains(&guard);
-        if self.inner.room.headroom.is_enabled() || is_left {
-            self.set_alarm(AlarmCommand { alarm: guard, ..command }).await?;
-        }
-        Ok(())
-    }
-
     /// Returns the alarms that members have raised for their quotas, and that may be disarmed when there is room.
     pub(crate) fn quota_alarms(&self) -> Vec<Alarm> {
-        let machine = &self.inner.machine;
+        let machine = self.core.machine();
         if !machine.is_full() {
             return Vec::new();
         }
@@ -259,47 +277,20 @@ impl Consensus {
         quota_alarm::of_quota(&alarms.list(), &alarms.full_volumes(), &members)
     }
 
-    /// Raises the alarm NOSPACE. Returns at once if another caller is doing it.
-    pub(crate) async fn raise_for_quota(&self) {
-        let Ok(_raising) = self.inner.room.raising.try_lock() else { return };
-        let alarm = Alarm { kind: AlarmKind::NoSpace, member: self.inner.mine.node };
-        let until = if self.inner.room.headroom.is_enabled() {
-            "keys are deleted or the quota is raised"
-        } else {
-            "a client disarms it; with --compact-near-quota, history would not fill the store"
-        };
-        let text = format!("the store has reached its quota; the alarm NOSPACE is raised until {until}");
-        tracing::warn!("{text}");
-        let command = AlarmCommand { alarm, cause: Cause::Held, raised: true };
-        let was_full = self.inner.machine.is_full();
-        match self.set_alarm(command).await {
-            Ok(_) if was_full => {}
-            Ok(_) => self.tell_no_space(text),
-            Err(error) => tracing::debug!(%error, "the alarm was not raised; the next write raises it"),
-        }
-    }
-
-    /// Logs an event about a new NOSPACE alarm, and names the largest prefixes in it.
-    pub(crate) fn tell_no_space(&self, text: String) {
-        let consensus = self.clone();
-        self.spawn(Task::Job, async move {
-            let largest = consensus.machine().largest_prefixes().await;
-            if !largest.is_empty() {
-                tracing::warn!("the alarm NOSPACE is raised{largest}");
-            }
-            drop(consensus.tell(&(text + &largest)));
-        });
-    }
-
-    /// Raises or disarms an alarm. Returns it, unless there was none to disarm.
-    pub(crate) async fn set_alarm(&self, command: AlarmCommand) -> Result<Vec<Alarm>, Error> {
-        let deadline = Instant::now() + limits::REQUEST_TIMEOUT;
-        let request = Request::anonymous(Command::Cluster(ClusterCommand::Alarm(command)));
-        match self.propose_until(request, deadline).await?.reply?.outcome {
-            Outcome::Alarms(alarms) => Ok(alarms),
-            _ => Err(Error::OutcomeUnknown(
-                "the leader answered a change of an alarm with another result".into(),
-            )),
+    /// The disk space that this member uses.
+    pub(crate) fn disk_use(&self) -> DiskUse {
+        let (engine, figures) = (self.core.machine().engine(), self.core.machine().figures());
+        DiskUse {
+            state: self.core.machine().file_bytes().max(figures.history_bytes),
+            // Clients compare it with the quota, which counts only the records with `--compact-near-quota`.
+            state_in_use: if self.room.headroom.is_enabled() {
+                figures.history_bytes
+            } else {
+                engine.occupied(figures.history_bytes)
+            },
+            keys: figures.keys as u64,
+            log: self.core.log().bytes(),
+            snapshots: self.core.snapshots().bytes(),
         }
     }
 }

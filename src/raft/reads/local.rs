@@ -3,22 +3,21 @@
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::Instant;
 
-use super::handle::Consensus;
-use super::lease_timers::lease_book;
-use super::store::partial::{Lists, Partial, again_if, is_replaced};
-use super::store::{DiskUse, EventInfo, MemberInfo, Origin, Position, StoreHash};
+use super::Reads;
 use crate::budget::Share;
-use crate::env::workers;
 use crate::error::Error;
+use crate::identity::NodeId;
 use crate::metrics::running::{self, Stage};
-use crate::mvcc::HashForm;
 use crate::mvcc::cluster::ClusterEvent;
 use crate::mvcc::command::{Range, RangeResult, Txn, TxnResult};
+use crate::mvcc::{HashForm, layout};
+use crate::raft::store::partial::{Lists, Partial, again_if, is_replaced};
+use crate::raft::store::{EventInfo, MemberInfo, Origin, Position, StoreHash};
 
-impl Consensus {
+impl Reads {
     /// Reads a range of any size from the local state.
     pub(crate) async fn range(&self, range: Range) -> Result<Partial<RangeResult>, Error> {
-        let (_reading, machine) = (running::enter(Stage::Read), &self.inner.machine);
+        let (_reading, machine) = (running::enter(Stage::Read), self.core.machine());
         if range.range_end.is_empty() {
             return Ok(Partial { result: machine.get(&range).await?, lists: None });
         }
@@ -33,7 +32,7 @@ impl Consensus {
         bytes: usize,
         share: Option<&Share>,
     ) -> Result<RangeResult, Error> {
-        let (_reading, machine) = (running::enter(Stage::Read), &self.inner.machine);
+        let (_reading, machine) = (running::enter(Stage::Read), self.core.machine());
         again_if(is_replaced, || async {
             let (reading, mut part) =
                 (machine.list(range.clone(), Some(bytes)).await?, RangeResult::default());
@@ -52,7 +51,7 @@ impl Consensus {
         if !txn.is_read_only() {
             return Err(Error::Invalid("the transaction is not read-only".into()));
         }
-        let (_reading, machine) = (running::enter(Stage::Read), &self.inner.machine);
+        let (_reading, machine) = (running::enter(Stage::Read), self.core.machine());
         let (result, reading) = machine.list_txn(&txn, share.unwrap_or_else(|| machine.own_share())).await?;
         Ok(Partial { result, lists: reading.map(|reading| Lists::new(machine, Box::new(reading))) })
     }
@@ -60,46 +59,28 @@ impl Consensus {
     /// Hashes the local state at a revision as etcd's `HashKV` does; 0 means the newest.
     pub(crate) async fn hash(&self, revision: i64) -> Result<StoreHash, Error> {
         let started = Instant::now();
-        let hash = self.inner.machine.hash(revision, HashForm::Etcd).await?;
-        self.inner.metrics.store.hash_revision_seconds.observe(started.elapsed().as_secs_f64());
+        let hash = self.core.machine().hash(revision, HashForm::Etcd).await?;
+        self.core.metrics().store.hash_revision_seconds.observe(started.elapsed().as_secs_f64());
         Ok(hash)
-    }
-
-    /// Describes this member's disk, if it is sick while those of a majority are sound.
-    pub(crate) fn sick_disk(&self) -> Option<String> {
-        self.inner.sickness.borrow().map(|sickness| format!("the disk of {} {sickness}", self.id()))
-    }
-
-    /// The ids of the leases in the local state. At the leader, the next to expire is the first.
-    pub(crate) fn leases(&self) -> Vec<i64> {
-        let book = workers::lock(&self.inner.lease_book);
-        let now = Instant::now();
-        self.inner.machine.with_state(|state| {
-            let book = book
-                .as_ref()
-                .filter(|(epoch, _)| *epoch == lease_book::LeaseEpoch::of(state))
-                .map(|(_, book)| book);
-            lease_book::by_expiry(book, state.leases(), now)
-        })
     }
 
     /// The progress of this member.
     pub(crate) fn position(&self) -> Position {
         let leader = self.live_leader();
-        let metrics = self.inner.raft.metrics();
+        let metrics = self.core.raft().metrics();
         let metrics = metrics.borrow_watched();
         let voters = metrics.membership_config.get_joint_config();
-        let is_learner = !voters.iter().any(|voters| voters.contains(&self.inner.mine.node));
-        let is_held_back = is_learner && self.inner.machine.cluster().is_held_back(self.id().ordinal());
-        let figures = self.inner.machine.figures();
+        let is_learner = !voters.iter().any(|voters| voters.contains(&self.core.id()));
+        let is_held_back = is_learner && self.core.machine().cluster().is_held_back(self.core.id().ordinal());
+        let figures = self.core.machine().figures();
         Position {
-            cluster: self.inner.mine.cluster,
-            member: self.inner.mine.node,
+            cluster: self.core.mine().cluster,
+            member: self.core.id(),
             leader,
             term: metrics.current_term,
             last_index: metrics.last_log_index.unwrap_or(0),
             committed_index: metrics.local_committed.map_or(0, |id| id.index),
-            applied_index: self.inner.machine.applied().map_or(0, |id| id.index),
+            applied_index: self.core.machine().applied().map_or(0, |id| id.index),
             revision: figures.revision,
             compacted: figures.compacted,
             leases: figures.leases,
@@ -115,25 +96,25 @@ impl Consensus {
 
     /// The origin of an answer, cheap enough for every request.
     pub(crate) fn origin(&self) -> Origin {
-        let term = self.inner.raft.metrics().borrow_watched().current_term;
-        Origin { cluster: self.inner.mine.cluster, member: self.inner.mine.node, term }
+        let term = self.core.raft().metrics().borrow_watched().current_term;
+        Origin { cluster: self.core.mine().cluster, member: self.core.id(), term }
     }
 
     /// The members in the local applied state.
     pub(crate) fn members(&self) -> Vec<MemberInfo> {
-        let membership = self.inner.machine.applied_membership();
+        let membership = self.core.machine().applied_membership();
         let membership = membership.membership();
         let started = membership.nodes().map(|(id, node)| MemberInfo {
             id: *id,
             name: node.name.clone(),
-            peer_urls: vec![self.inner.peers.url(&node.peer_address)],
+            peer_urls: vec![self.peers.channels().url(&node.peer_address)],
             client_urls: node.client_urls.clone(),
             is_learner: !membership.voter_ids().any(|voter| voter == *id),
         });
         let mut members: Vec<MemberInfo> = started.collect();
         // Those that were added and have not joined have no name yet, as in etcd.
         let waiting = {
-            let cluster = self.inner.machine.cluster();
+            let cluster = self.core.machine().cluster();
             let waits = |ordinal| !members.iter().any(|member| member.id.ordinal() == ordinal);
             let added = cluster.added().filter(|(ordinal, _)| waits(*ordinal));
             let info = added.filter_map(|(ordinal, added)| {
@@ -159,23 +140,43 @@ impl Consensus {
             source: event.source.clone(),
             text: event.text.clone(),
         };
-        self.inner.machine.cluster().events.iter().map(info).collect()
+        self.core.machine().cluster().events.iter().map(info).collect()
     }
 
-    /// The disk space that this member uses.
-    pub(crate) fn disk_use(&self) -> DiskUse {
-        let (engine, figures) = (self.inner.machine.engine(), self.inner.machine.figures());
-        DiskUse {
-            state: self.inner.machine.file_bytes().max(figures.history_bytes),
-            // Clients compare it with the quota, which counts only the records with `--compact-near-quota`.
-            state_in_use: if self.inner.room.headroom.is_enabled() {
-                figures.history_bytes
-            } else {
-                engine.occupied(figures.history_bytes)
-            },
-            keys: figures.keys as u64,
-            log: self.inner.log.bytes(),
-            snapshots: self.inner.snapshots.bytes(),
-        }
+    /// Returns a checksum of everything that clients have stored in the local state, and its revision.
+    pub(in crate::raft) async fn hash_all(&self) -> Result<(u32, i64), Error> {
+        let pin = self.core.machine().pin_for_backup()?;
+        let hash = move || {
+            let mut crc = 0;
+            let visited = pin.visit_verified(&mut |key, value| {
+                if layout::is_content(key) {
+                    crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, key), value);
+                }
+                Ok(())
+            });
+            visited.map(|()| (crc, pin.revision)).map_err(|error| error.of_whole_read())
+        };
+        let started = Instant::now();
+        let hash = self.core.blocking(hash).await?;
+        self.core.metrics().store.hash_seconds.observe(started.elapsed().as_secs_f64());
+        hash
+    }
+
+    /// Hashes the local state at a revision, in the form that members compare; 0 means the newest.
+    pub(crate) async fn hash_for_members(&self, revision: i64) -> Result<StoreHash, Error> {
+        self.core.machine().hash(revision, HashForm::Members).await
+    }
+
+    /// The leader, if it is alive and has a quorum. A member whose disk hangs accepts no heartbeats, but it is sick only while its peers
+    /// report a leader.
+    fn live_leader(&self) -> Option<NodeId> {
+        let of_peers = self
+            .sickness
+            .borrow()
+            .is_some()
+            .then(|| self.peers.route().leader())
+            .flatten()
+            .filter(|id| *id != self.core.id());
+        of_peers.or_else(|| self.core.leader().filter(|_| self.peers.leader_has_quorum()))
     }
 }

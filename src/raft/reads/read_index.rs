@@ -5,6 +5,7 @@
 //! members, rounds overlap as entries do ([`Pace`]).
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::Reads;
+use super::Waiter;
 use crate::error::Error;
-use crate::raft::handle::{Consensus, Waiter};
 use crate::raft::peers::peer_state::RoundTrips;
 use crate::raft::proposals::pace::Pace;
 use crate::raft::types::LogId;
@@ -29,7 +31,7 @@ const JOINING_TURNS: usize = 4;
 const ROUND_TIMEOUT: Duration = Duration::from_millis(1_600);
 
 /// Runs the rounds of a member. Those that take longer than `slow` are counted in the metrics.
-pub(in crate::raft) async fn run(consensus: Consensus, mut queue: mpsc::Receiver<Waiter>, slow: Duration) {
+pub(super) async fn run(reads: Arc<Reads>, mut queue: mpsc::Receiver<Waiter>, slow: Duration) {
     // The shortest recent round tells how far the other members are.
     let durations = RoundTrips::default();
     let (mut pace, mut rounds) = (Pace::new(), FuturesUnordered::new());
@@ -45,10 +47,10 @@ pub(in crate::raft) async fn run(consensus: Consensus, mut queue: mpsc::Receiver
             }
         };
         let Some(readers) = readers else { return };
-        let (in_flight, consensus, durations) = (pace.note(readers.len()), &consensus, &durations);
+        let (in_flight, reads, durations) = (pace.note(readers.len()), &reads, &durations);
         rounds.push(async move {
-            if let Some(time) = round(consensus, readers, slow).await {
-                durations.note(consensus.id(), time);
+            if let Some(time) = round(reads, readers, slow).await {
+                durations.note(reads.core.id(), time);
             }
             drop(in_flight);
         });
@@ -81,16 +83,16 @@ async fn next_readers(
 }
 
 /// Answers the readers of one round. Returns its duration, if it succeeds.
-async fn round(consensus: &Consensus, readers: Vec<Waiter>, slow: Duration) -> Option<Duration> {
-    consensus.inner.queues.read_rounds.fetch_add(1, Ordering::Relaxed);
-    let (started, limit) = (Instant::now(), ROUND_TIMEOUT + 2 * consensus.inner.liveness.slack());
-    let index = tokio::time::timeout(limit, read_index(consensus)).await;
+async fn round(reads: &Reads, readers: Vec<Waiter>, slow: Duration) -> Option<Duration> {
+    reads.rounds.fetch_add(1, Ordering::Relaxed);
+    let (started, limit) = (Instant::now(), ROUND_TIMEOUT + 2 * reads.peers.liveness().slack());
+    let index = tokio::time::timeout(limit, read_index(reads)).await;
     let (index, time) = (index.unwrap_or(Err(Error::TimedOut)).map(|id| id.index), started.elapsed());
     if index.is_err() {
-        consensus.metrics().read_indexes_failed.inc();
+        reads.core.metrics().read_indexes_failed.inc();
     }
     if time > slow {
-        consensus.metrics().slow_read_indexes.inc();
+        reads.core.metrics().slow_read_indexes.inc();
     }
     for reader in readers {
         // The reader may have given up.
@@ -99,15 +101,15 @@ async fn round(consensus: &Consensus, readers: Vec<Waiter>, slow: Duration) -> O
     index.is_ok().then_some(time)
 }
 
-async fn read_index(consensus: &Consensus) -> Result<LogId, Error> {
+async fn read_index(reads: &Reads) -> Result<LogId, Error> {
     loop {
-        match consensus.leader() {
-            Some(leader) if leader == consensus.id() => return consensus.leader_read_index().await,
+        match reads.core.leader() {
+            Some(leader) if leader == reads.core.id() => return reads.leader_read_index().await,
             Some(leader) => tokio::select! {
                 biased;
-                index = consensus.inner.peers.read_index(leader, consensus.witnessed_term()) => return index,
+                index = reads.peers.channels().read_index(leader, reads.core.witnessed_term()) => return index,
                 // A deposed leader may not answer before the deadline, so the new one is asked.
-                changed = consensus.wait_for_leader_change(Some(leader)) => {
+                changed = reads.core.wait_for_leader_change(Some(leader)) => {
                     if !changed {
                         return Err(Error::Stopped);
                     }

@@ -19,7 +19,7 @@ pub(in crate::raft) fn add(marks: &mut BTreeMap<NodeId, Mark>, id: NodeId, mark:
 
 /// Adds the marks that a log entry holds. A mark is true from the moment it is written, so the entry need not
 /// be committed. Returns the level to which the entry raises the cluster, if it does.
-pub(super) fn add_from(
+pub(in crate::raft) fn add_from(
     batch: &RequestBatch,
     marks: &mut BTreeMap<NodeId, Mark>,
 ) -> Result<Option<Level>, CodecError> {

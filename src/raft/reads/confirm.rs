@@ -10,12 +10,12 @@ use openraft::{ReadPolicy, ServerState};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use super::Reads;
 use super::choice::Choice;
 use super::rule::{self, Witness};
 use crate::env::simulated::{self, contacts};
 use crate::error::Error;
 use crate::identity::NodeId;
-use crate::raft::handle::Consensus;
 use crate::raft::types::{self, LogId, Raft, StoredMembership, TypeConfig};
 use crate::storage;
 
@@ -58,15 +58,10 @@ impl LeaderView {
     }
 }
 
-impl Consensus {
-    /// Returns this member's term. openraft hands a vote to the log before it grants it.
-    pub(in crate::raft) fn witnessed_term(&self) -> u64 {
-        self.log().vote().map_or(0, |vote| vote.term)
-    }
-
+impl Reads {
     /// Returns what the metrics show of this member as a leader. It may be outdated.
     fn shown_view(&self) -> Option<LeaderView> {
-        let metrics = self.raft().metrics();
+        let metrics = self.core.raft().metrics();
         let now = metrics.borrow_watched();
         LeaderView::new((now.state, now.current_term), now.local_committed.as_ref(), &now.membership_config)
     }
@@ -74,12 +69,12 @@ impl Consensus {
     /// Returns the view of a moment after the call.
     async fn current_view(&self) -> Option<LeaderView> {
         let shown = self.shown_view()?;
-        if rule::is_current(shown.committed, self.log().last(), self.witnessed_term()) {
+        if rule::is_current(shown.committed, self.core.log().last(), self.core.witnessed_term()) {
             return Some(shown);
         }
         // openraft's `with_raft_state` logs an error if its caller has given up, as at a stop.
         let (sender, view) = oneshot::channel();
-        let asking = self.raft().external_request(|state| {
+        let asking = self.core.raft().external_request(|state| {
             let role = (state.server_state, state.vote_ref().leader_id.term);
             let _ = sender.send(LeaderView::new(
                 role,
@@ -94,25 +89,25 @@ impl Consensus {
     /// Returns an entry that this member has committed as the leader of the entry's term, for a message to `follower`.
     pub(in crate::raft) fn commit_for(&self, follower: NodeId) -> Option<LogId> {
         let committed = self.shown_view()?.committed;
-        self.inner.peer_state.awaited.note_told(follower, committed.index);
+        self.peers.state().awaited.note_told(follower, committed.index);
         Some(types::log_id(committed))
     }
 
     /// Returns the read index for a follower that was in `term` when it asked, if it makes a majority with this leader.
     /// The result holds only for the reads that had reached the follower by then.
     pub(in crate::raft) async fn witnessed_index(&self, follower: NodeId, term: u64) -> Option<LogId> {
-        self.current_view().await?.confirmed(self.id(), &[(follower, term)])
+        self.current_view().await?.confirmed(self.core.id(), &[(follower, term)])
     }
 
     /// Returns the read index of this member, if it leads and a quorum confirms that.
     pub(in crate::raft) async fn leader_read_index(&self) -> Result<LogId, Error> {
-        let observed = observed_read(self.raft());
+        let observed = observed_read(self.core.raft());
         let id = match self.current_view().await {
             Some(view) => self.confirm(&view).await?,
-            None => confirm_by_heartbeats(self.raft()).await?,
+            None => confirm_by_heartbeats(self.core.raft()).await?,
         };
         // A leader that has become the only voter meanwhile needs no peer.
-        if let Some(read) = observed.filter(|_| observed_read(self.raft()).is_some()) {
+        if let Some(read) = observed.filter(|_| observed_read(self.core.raft()).is_some()) {
             read.confirmed();
         }
         Ok(id)
@@ -120,10 +115,10 @@ impl Consensus {
 
     /// Asks the nearest majority for its terms, and all peers if it is late. The first majority that answers counts.
     async fn confirm(&self, view: &LeaderView) -> Result<LogId, Error> {
-        let (leader, round_trips) = (self.id(), &self.inner.peer_state.round_trips);
+        let (leader, round_trips) = (self.core.id(), &self.peers.state().round_trips);
         let Some(choice) = Choice::of(view.membership.get_joint_config(), leader, &round_trips.nearest())
         else {
-            return confirm_by_heartbeats(self.raft()).await;
+            return confirm_by_heartbeats(self.core.raft()).await;
         };
         let (mut answers, mut witnesses) = (FuturesUnordered::new(), Vec::new());
         answers.extend(choice.first.iter().map(|peer| self.ask_witness(*peer)));
@@ -136,7 +131,7 @@ impl Consensus {
         let confirmed = tokio::select! {
             biased;
             Some(id) = view.hear(leader, &mut answers, &mut witnesses) => Ok(id),
-            confirmed = confirm_by_heartbeats(self.raft()) => confirmed,
+            confirmed = confirm_by_heartbeats(self.core.raft()) => confirmed,
         };
         for peer in choice.first.iter().chain(&choice.others) {
             if witnesses.iter().all(|(witness, _)| witness != peer) {
@@ -148,7 +143,7 @@ impl Consensus {
 
     /// Returns the term of a peer; `None` if the call fails.
     async fn ask_witness(&self, peer: NodeId) -> Option<Witness> {
-        Some((peer, self.inner.peers.term(peer).await?))
+        Some((peer, self.peers.channels().term(peer).await?))
     }
 }
 
