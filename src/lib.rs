@@ -70,6 +70,7 @@ mod supervisor;
 pub mod testing;
 mod traces;
 mod transport;
+mod uploads;
 mod watch;
 #[cfg(any(test, feature = "simulation"))]
 mod world;

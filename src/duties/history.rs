@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use tokio::time::Instant;
 
-use super::uploads::Uploading;
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::Measure;
@@ -14,6 +13,7 @@ use crate::mvcc::command::{Command, Compact, Refusal, Request};
 use crate::mvcc::conditions::{POSITIONS_LEVEL, StandbyPosition};
 use crate::raft::{Consensus, Core, QuotaKeeper, Reads, Writes};
 use crate::supervisor::Task;
+use crate::uploads::Uploading;
 
 /// The parts that compact for the sake of memory.
 #[derive(Clone)]
@@ -104,7 +104,7 @@ impl HistoryBound {
     /// Returns the revision after which the backups need the changes; `None` if this member does not know.
     fn uploaded(&self, parts: &MemoryParts) -> Option<i64> {
         match &self.uploads {
-            Some(uploads) if uploads.world.keeping.changes => *uploads.progress.uploaded.lock(),
+            Some(uploads) if uploads.has_changes() => uploads.uploaded(),
             // The leader may have other settings.
             None if !parts.core.is_leader() && parts.core.machine().figures().timeline.is_some() => None,
             Some(_) | None => Some(i64::MAX),

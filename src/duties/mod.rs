@@ -7,34 +7,18 @@
 //! * `quota`: compaction near the quota, and the end of its alarm; `quota_plan` decides
 //! * `memory`: compaction before the indexes outgrow the memory; `history`: the bound on its part; on every member
 //! * `corruption`: comparison of the members' stores
-//! * `backups`: backups to a folder; `backup_turns` decides which member makes the next one
-//! * `tenure`: the leader's part in that folder, with `changes` and `inspection`; `uploads`: what all these share
-//! * `upload_proof`: whether changes are uploaded; on every member
-//! * `missing_key`: a member without a key beside encrypted backups; on every member
-//! * `role_notes`: what the folder must know about the role of the cluster
-//! * `failures`: when a lasting failure of these is reported again
 //! * `clocks`: comparison of the members' clocks
 //! * `progress`: what duties with long periods keep across restarts
 
-mod backup_turns;
-mod backups;
-mod changes;
 mod clocks;
 mod compactor;
 mod corruption;
-mod failures;
 mod history;
-mod inspection;
 mod memory;
-mod missing_key;
 mod progress;
 mod quota;
 mod quota_plan;
-mod role_notes;
 mod scrub;
-mod tenure;
-mod upload_proof;
-mod uploads;
 mod volume;
 
 #[cfg(test)]
@@ -43,45 +27,35 @@ pub(crate) use clocks::start as compare_clocks;
 pub(crate) use corruption::{compare_digests_now, compare_now, digests_periodically};
 #[cfg(test)]
 pub(crate) use memory::run as free_memory;
-pub(crate) use uploads::{Surroundings, Uploading};
 pub(crate) use volume::Volume;
 
-use crate::backups::folder::Folder;
+use std::sync::Arc;
+
 use crate::config::{HistoryMemory, Maintenance, Tuning};
-use crate::env::simulated;
+use crate::env::{Clock, simulated};
 use crate::raft::Consensus;
 use crate::supervisor::Task;
+use crate::uploads::Uploading;
 
-/// Starts the background tasks of a member. They end with consensus. Returns the uploads, if there are any.
+/// Starts the background tasks of a member. They end with consensus. The bound on the history spares what `uploads` lack.
 pub(crate) fn start(
     consensus: &Consensus,
     tuning: &Tuning,
     compact_near_quota: bool,
     history_memory: HistoryMemory,
     volume: Volume,
-    surroundings: Surroundings,
-) -> Option<Uploading> {
-    let Consensus { core, peers, reads, writes, .. } = consensus;
+    clock: Arc<dyn Clock>,
+    uploads: Option<Uploading>,
+) {
+    let Consensus { core, peers, .. } = consensus;
     let maintenance = &tuning.maintenance;
     core.spawn(Task::Scrub, scrub::run(consensus.into(), volume.clone()));
     if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
         core.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
     }
-    let uploads = maintenance.backups.as_ref().map(|settings| Uploading {
-        core: core.clone(),
-        peers: peers.clone(),
-        reads: reads.clone(),
-        writes: writes.clone(),
-        backups: consensus.backups.clone(),
-        leadership: consensus.leadership.clone(),
-        world: surroundings.clone(),
-        folder: Folder { places: surroundings.places.clone(), place: settings.to.clone() },
-        progress: std::sync::Arc::default(),
-    });
     if compact_near_quota {
         quota::start(&consensus.into(), maintenance);
-        let bound =
-            history_memory.bytes(maintenance).map(|bytes| history::HistoryBound::new(bytes, uploads.clone()));
+        let bound = history_memory.bytes(maintenance).map(|bytes| history::HistoryBound::new(bytes, uploads));
         core.spawn(Task::IndexMemory, memory::run(consensus.into(), bound));
     } else {
         core.spawn(Task::Defragmentation, quota::defragment_standby(consensus.into(), maintenance.quota()));
@@ -92,24 +66,8 @@ pub(crate) fn start(
     }
     // Nobody reads the warning in a simulation, and further messages would change what each seed does.
     if !simulated::is_running() {
-        clocks::start(core, peers, surroundings.clock);
+        clocks::start(core, peers, clock);
     }
-    let Some((settings, member)) = maintenance.backups.as_ref().zip(uploads) else {
-        uploads::end_reports(core, reads, writes);
-        return None;
-    };
-    if member.world.keeping.changes {
-        core.spawn(Task::FolderWatch, member.clone().keep_looking());
-    }
-    let (tenure, key) = (tenure::run(member.clone()), member.clone().watch_key());
-    core.spawn(Task::Tenure, async {
-        tokio::select! {
-            () = tenure => {}
-            () = key => {}
-        }
-    });
-    core.spawn(Task::Backups, backups::run(member.clone(), settings.clone()));
-    Some(member)
 }
 
 /// Starts the duties whose periods may be longer than the life of a process, and keeps their timers.

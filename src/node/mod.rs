@@ -145,7 +145,7 @@ struct Instance {
     api: OnceLock<Api>,
     operator: Arc<Operator>,
     /// Set when consensus starts, if the member makes backups.
-    uploads: Arc<OnceLock<crate::duties::Uploading>>,
+    uploads: Arc<OnceLock<crate::uploads::Uploading>>,
     env: Env,
     audit: Option<Audit>,
     _etcd_peers: Option<tokio_util::task::AbortOnDropHandle<()>>,

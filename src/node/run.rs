@@ -40,6 +40,7 @@ use crate::raft::{Consensus, CoreSetup, Dial, Gate, Launch, Service};
 use crate::supervisor::{Supervisor, Task};
 use crate::transport::ConnectionLimit;
 use crate::transport::addresses::Addresses;
+use crate::uploads;
 use crate::watch::Hub;
 
 /// The task that starts consensus.
@@ -57,7 +58,7 @@ pub(super) struct Runner {
     /// Whether a cluster that this member founds is a standby.
     pub(super) starts_as_standby: bool,
     pub(super) places: Places,
-    pub(super) uploads: Arc<OnceLock<duties::Uploading>>,
+    pub(super) uploads: Arc<OnceLock<uploads::Uploading>>,
     pub(super) compact_near_quota: bool,
     pub(super) history_memory: crate::config::HistoryMemory,
     pub(super) compresses: bool,
@@ -196,7 +197,7 @@ impl Runner {
         })
         .await?;
         let survey = self.survey.clone();
-        let surroundings = duties::Surroundings {
+        let surroundings = uploads::Surroundings {
             places: self.places.clone(),
             clock: self.clock.clone(),
             random: self.random.clone(),
@@ -206,14 +207,17 @@ impl Runner {
             key_holders: Arc::new(move || survey.borrow().sound_key_holders()),
         };
         let volume = self.disk.volume();
-        if let Some(uploads) = duties::start(
+        let uploads = uploads::start(&consensus, self.tuning.maintenance.backups.as_ref(), surroundings);
+        duties::start(
             &consensus,
             &self.tuning,
             self.compact_near_quota,
             self.history_memory,
             volume,
-            surroundings,
-        ) {
+            self.clock.clone(),
+            uploads.clone(),
+        );
+        if let Some(uploads) = uploads {
             self.uploads.get_or_init(|| uploads);
         }
         consensus.core.spawn(Task::LevelFile, disk::keep_level(self.disk.clone(), consensus.core.clone()));

@@ -98,7 +98,7 @@ list! {
 
     // Backups.
     Backups "backups" Duty(DUTY_PATIENCE);
-    Tenure "backup-folder" Duty(AUDIT_PATIENCE);
+    FolderLeader "backup-folder" Duty(AUDIT_PATIENCE);
     FolderWatch "backup-changes" Duty(UPLOAD_LAG_MAX);
 
     // Runs the short duties.

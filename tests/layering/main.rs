@@ -88,7 +88,8 @@ fn allowed() -> Allowed {
         ("config", vec!["transport", "backups"]),
         ("raft", vec!["mvcc", "storage", "backups", "discovery", "proto", "config", "seams", "audit"]),
         ("discovery", vec!["transport"]),
-        ("duties", vec!["raft", "mvcc", "config", "backups", "proto", "storage"]),
+        ("uploads", vec!["raft", "mvcc", "config", "backups"]),
+        ("duties", vec!["raft", "uploads", "mvcc", "config", "proto", "storage"]),
         ("membership", vec!["discovery", "mvcc", "proto"]),
         ("watch", vec!["mvcc"]),
         // Of the configuration, where traces go.
@@ -116,6 +117,7 @@ fn allowed() -> Allowed {
                 "proto",
                 "watch",
                 "duties",
+                "uploads",
                 "settings",
                 "backups",
                 "traces",

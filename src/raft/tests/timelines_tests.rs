@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::corruption_tests::three_written;
 use super::harness::*;
 use crate::backups::place::Places;
-use crate::config::{Backups, Keeping, Tuning};
-use crate::duties::{self, Surroundings, Volume};
+use crate::config::{Backups, Keeping};
 use crate::env::Files as _;
 use crate::env::simulated_files::SimulatedFiles;
+use crate::uploads::{self, Surroundings};
 
 #[apply(story!)]
 async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
@@ -21,10 +21,7 @@ async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
     let files = SimulatedFiles::new(1);
     files.create_dir_all(Path::new("/backups")).unwrap();
     let env = env(files);
-    let mut tuning = Tuning::default();
-    tuning.maintenance.backups =
-        Some(Backups { to: "/backups".parse().unwrap(), every: Duration::from_hours(1), keep: 1 });
-    let volume = Volume { files: env.files.clone(), tasks: env.tasks.clone(), directory: "/backups".into() };
+    let settings = Backups { to: "/backups".parse().unwrap(), every: Duration::from_hours(1), keep: 1 };
     let surroundings = Surroundings {
         key_holders: std::sync::Arc::new(std::collections::BTreeSet::new),
         places: Places::new(env.files, env.tasks.clone()),
@@ -34,7 +31,7 @@ async fn writes_of_a_term_belong_to_its_timeline_although_they_came_first() {
         keeping: Keeping::default(),
         supersedes: Vec::new(),
     };
-    duties::start(consensus, &tuning, false, crate::config::HistoryMemory::Bytes(0), volume, surroundings);
+    uploads::start(consensus, Some(&settings), surroundings);
     let timeline = wait_for("a timeline begins", || consensus.core.machine().figures().timeline).await;
     assert!(timeline.start <= before && timeline.fork == before + 1, "{timeline:?}");
     cluster.stop().await;

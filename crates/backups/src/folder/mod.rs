@@ -13,6 +13,7 @@
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
 //! | `form` | whether the names show that a folder is encrypted |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
+//! | `uploader` | the decisions of a leader: when a chain ends, when to mend the folder, and what to report |
 //! | `replay`, `saved` | a full backup and pieces as one content; a state on this machine |
 //! | `last_changes` | the changes that decide the state after some pieces |
 //! | `requests`, `fetch` | the requests to a folder; the download of a state |
@@ -42,6 +43,7 @@ mod saved;
 mod tests;
 mod times;
 mod tip;
+pub mod uploader;
 mod windows;
 
 pub use at::{At, Only, Wanted};

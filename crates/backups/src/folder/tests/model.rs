@@ -1,5 +1,5 @@
 //! Random lives of a folder: leaders, copies, heirs, outages, lost objects, retention and wrong clocks.
-//! `FOLDER_SEEDS=0..100000` runs more of them.
+//! Each leader follows the decisions of an `Uploader`. `FOLDER_SEEDS=0..100000` runs more of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,8 +12,10 @@ use super::super::backlog::{Backlog, Observation};
 use super::super::choice::Choice;
 use super::super::notes::{Branch, Label, Note};
 use super::super::retention::{Retention, old_backups, old_notes, old_parts};
-use super::super::{Expected, History, Tip, Verdict, audit};
+use super::super::uploader::{Action, BatchStep, Event, Facts, FoundChain, UploadedPiece, Uploader};
+use super::super::{History, Tip, Verdict, audit};
 use super::*;
+use crate::mvcc::conditions::Uploads;
 use crate::mvcc::timeline::Timeline;
 use crate::proto::changes::Moment;
 
@@ -35,12 +37,14 @@ struct Site {
     backlog: Backlog,
     has_begun: bool,
     tip: Option<Tip>,
-    expected: Expected,
+    uploader: Uploader,
+    /// The time of the uploader, which passes only between its inspections.
+    now: Instant,
 }
 
 impl Site {
     fn new(cluster: ClusterId, history: BTreeMap<i64, Keys>, timeline: Option<Timeline>) -> Self {
-        let (backlog, expected) = (Backlog::default(), Expected::default());
+        let now = Instant::now();
         Self {
             cluster,
             history,
@@ -48,11 +52,16 @@ impl Site {
             timeline,
             parent: None,
             ahead: 0,
-            backlog,
+            backlog: Backlog::default(),
             has_begun: false,
             tip: None,
-            expected,
+            uploader: Uploader::new(String::new(), true, now),
+            now,
         }
+    }
+
+    fn tell(&mut self, event: Event) -> Vec<Action> {
+        self.uploader.next(event, self.now)
     }
 
     fn head(&self) -> (i64, Keys) {
@@ -198,6 +207,7 @@ impl World {
         site.backlog.clear();
         site.backlog.add(observed, Rest::default());
         site.tip = Some(Tip::first(site.cluster, &observed, before, site.branch().timeline));
+        site.tell(Event::ChainBegan(observed.revision));
         self.upload(site);
         self.back_up(site);
     }
@@ -222,29 +232,30 @@ impl World {
             .bucket
             .decide(|catalog| Ok(History::new(&Lineage::new(catalog), parent.at(revision))?.last_piece()))
             .unwrap();
-        // As in `Tenure::find_chain`, the mark of the last piece reveals that it is of another history.
+        // As in `find_chain` of the driver, the mark of the last piece reveals that it is of another history.
         let is_foreign = |last: &PieceName| {
             last.to > site.compacted && self.bucket.pieces[last].0.last() != site.history.get(&last.to)
         };
-        let (last, fork) = match last {
-            Some(last) if is_foreign(&last) => (None, last.to - 1),
-            last => (last, revision),
+        let tip = |last| Tip::after(last, &Piece::default(), 0);
+        let found = match &last {
+            Some(last) if is_foreign(last) => FoundChain::Forked(tip(last)),
+            Some(last) => FoundChain::Open(tip(last)),
+            None => FoundChain::None,
         };
-        let id = Timeline::id_after(parent.timeline, self.random.random());
-        let timeline = Timeline {
-            cluster: site.cluster,
-            id,
-            parent: parent.timeline,
-            start: fork,
-            fork,
-            ..Timeline::default()
-        };
-        (site.timeline, site.has_begun, site.expected) = (Some(timeline), true, Expected::default());
+        let timeline = found.next_timeline(parent, revision, self.random.random());
+        // The log ends the parent at the revision at which it applies the timeline.
+        site.timeline = Some(Timeline { fork: timeline.fork.min(revision), ..timeline });
+        site.has_begun = true;
+        site.tip = None;
+        site.uploader = Uploader::new(String::new(), true, site.now);
+        site.tell(Event::TookOver);
         self.introduce(site);
-        site.tip = last.map(|last| Tip::after(&last, &Piece::default(), id));
-        if let Some(last) = last {
+        if let FoundChain::Open(mut tip) = found {
+            tip.term = timeline.id;
+            site.tip = Some(tip);
+            site.tell(Event::ChainResumed(tip.revision));
             let observed = self.observed(site);
-            site.backlog.resume(last.to, Duration::ZERO, observed.at);
+            site.backlog.resume(tip.revision, Duration::ZERO, observed.at);
             site.backlog
                 .add(observed, Rest { is_whole: true, users: Some(Users::default()), ..Rest::default() });
         }
@@ -253,8 +264,13 @@ impl World {
     /// Uploads a batch, in pieces of a few revisions. Returns false if a new chain must begin.
     fn upload(&mut self, site: &mut Site) -> bool {
         let Some((tip, batch)) = site.tip.as_mut().zip(site.backlog.batch()) else { return false };
-        if tip.revision < site.compacted {
-            return false;
+        match BatchStep::of(tip, &batch) {
+            BatchStep::Upload if tip.revision >= site.compacted => {}
+            BatchStep::Upload | BatchStep::EndChain => return false,
+            BatchStep::Forget => {
+                site.backlog.forget(&batch);
+                return true;
+            }
         }
         let mut pieces = Vec::from_iter(tip.open(&batch));
         loop {
@@ -267,7 +283,7 @@ impl World {
         for (name, fields) in pieces {
             let keys = site.history.range(name.from..=name.to).map(|(_, keys)| *keys).collect();
             self.bucket.pieces.insert(name, (keys, fields.moments));
-            site.expected = Expected { revision: name.to, piece: Some(name) };
+            site.tell(Event::PieceUploaded(UploadedPiece { name, took: Duration::ZERO, bytes: 1 }));
         }
         site.backlog.forget(&batch);
         true
@@ -288,21 +304,31 @@ impl World {
     }
 
     fn verdict(&self, site: &Site) -> Verdict {
-        self.bucket.decide(|catalog| audit(catalog, site.branch(), site.expected)).unwrap()
+        self.bucket.decide(|catalog| audit(catalog, site.branch(), site.uploader.expected())).unwrap()
     }
 
     fn inspect(&mut self, site: &mut Site) {
         self.introduce(site);
         site.has_begun &= !self.bucket.catalog().is_continued(site.branch());
         self.work(site);
-        if matches!(self.verdict(site), Verdict::NoBackup | Verdict::Broken(_)) {
-            self.begin_chain(site);
+        let facts = Facts { leads: true, ..Facts::default() };
+        let deadline = site.now + limits::MEND_PAUSE_MAX + 4 * limits::AUDIT_INTERVAL;
+        let mut has_mended = false;
+        let verdict = loop {
+            assert!(site.uploader.is_settled(&facts) && site.now < deadline, "the folder is never mended");
+            site.now = site.now.max(site.uploader.next_inspection().at);
             let verdict = self.verdict(site);
-            assert!(
-                !matches!(verdict, Verdict::NoBackup | Verdict::Broken(_)),
-                "a new backup mends nothing: {verdict:?}"
-            );
-        }
+            let actions =
+                site.tell(Event::Inspected { began: site.now, verdict: Ok(verdict.clone()), facts });
+            if actions.contains(&Action::EndChain) {
+                assert!(!std::mem::replace(&mut has_mended, true), "a new backup mends nothing: {verdict:?}");
+                self.begin_chain(site);
+            } else if !actions.is_empty() && !matches!(verdict, Verdict::NoBackup | Verdict::Broken(_)) {
+                break verdict;
+            }
+        };
+        let reports_success = site.tell(Event::CheckRestore) == [Action::ReportSuccess(Uploads::Restore)];
+        assert_eq!(reports_success, matches!(verdict, Verdict::Sound { .. }), "{verdict:?}");
     }
 
     fn remove_old(&mut self, site: &Site) {

@@ -1,4 +1,4 @@
-//! The leader asks the code that restores what it would give, and mends what a full backup can mend.
+//! The leader checks that the folder can be restored. The uploader decides what follows from the result.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -6,14 +6,14 @@ use std::pin::pin;
 
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::tenure::{Restore, Tenure};
-use crate::backups::folder::names::{Chain, Part, PieceName};
+use super::leader::LeaderUploads;
+use crate::backups::folder::names::{Part, PieceName};
 use crate::backups::folder::notes::Branch;
+use crate::backups::folder::uploader::Event;
 use crate::backups::folder::{Catalog, History, Lineage, Verdict, audit};
 use crate::backups::place::{PlaceError, ReadError};
 use crate::limits;
 use crate::mvcc::State;
-use crate::mvcc::conditions::Uploads;
 
 /// The lists of parts that the next inspection takes as they are.
 #[derive(Default)]
@@ -45,73 +45,46 @@ impl Remembered {
     }
 }
 
-impl Tenure<'_> {
+/// The uploads whose keys were checked.
+#[derive(Default)]
+struct KeyChecks {
+    /// Each upload, with the reason if it cannot be decrypted.
+    results: BTreeMap<String, Option<String>>,
+    /// The keys for which they were checked.
+    keys: Vec<String>,
+}
+
+impl LeaderUploads<'_> {
     /// Inspects the folder, until a new timeline must begin.
     pub(super) async fn inspect(&self, own: Branch) {
-        let (mut remembered, mut doubts) = (Remembered::default(), 0);
-        let (mut next_mend, mut pause) = (Instant::now(), limits::AUDIT_INTERVAL);
+        let mut remembered = Remembered::default();
+        let mut key_checks = KeyChecks::default();
         loop {
             while !self.is_settled() {
                 // The uploads or the backup that it waits for have their own rows.
                 self.duty.rests(limits::AUDIT_RETRY);
-                self.standing.lock().unreadable = None;
+                self.tell(Event::InspectionPostponed).await;
                 sleep(limits::UPLOAD_POLL * 10).await;
             }
-            let mut next = Instant::now() + limits::AUDIT_INTERVAL;
-            let Some(verdict) = self.ask_in_time(own, &mut remembered).await.transpose() else { return };
-            if verdict.is_ok() {
-                self.standing.lock().unreadable = None;
-            }
-            doubts = if matches!(verdict, Ok(Verdict::Sound { .. })) { 0 } else { doubts + 1 };
-            let has_twin = matches!(verdict, Ok(Verdict::Sound { has_twin: true, .. } | Verdict::Foreign(_)));
-            let is_first_backup_due =
-                !self.member.world.keeping.changes && self.began.elapsed() < limits::AUDIT_INTERVAL;
-            match verdict {
-                Ok(Verdict::Sound { .. }) => {
-                    (self.standing.lock().restore, pause) = (Restore::Works, limits::AUDIT_INTERVAL);
-                    self.duty.succeeded(limits::AUDIT_INTERVAL);
-                }
-                // Uploads and removals go on during a list, and one request may fail.
-                _ if doubts == 1 || !self.is_settled() => {
-                    (remembered, next) = (Remembered::default(), Instant::now());
-                }
-                Ok(Verdict::NoBackup | Verdict::Broken(_)) if is_first_backup_due => {
-                    next = Instant::now() + limits::AUDIT_RETRY;
-                }
-                Ok(lack @ (Verdict::NoBackup | Verdict::Broken(_))) => {
-                    self.note_lack(lack).await;
-                    if Instant::now() >= next_mend {
-                        (next_mend, pause) =
-                            (Instant::now() + pause, (2 * pause).min(limits::MEND_PAUSE_MAX));
-                        self.mend(own);
-                        (next, doubts) = (Instant::now() + limits::AUDIT_RETRY, 0);
-                    }
-                }
-                Ok(Verdict::Foreign(why) | Verdict::Undecryptable(why)) => self.note_unusable(why),
-                Err(error) => {
-                    self.note_unreadable(error.to_string());
-                    next = Instant::now() + limits::AUDIT_RETRY;
-                }
+            let began = Instant::now();
+            let asked = self.ask_in_time(own, &mut remembered, &mut key_checks).await;
+            let Some(verdict) = asked.map_err(|error| error.to_string()).transpose() else { return };
+            self.tell(Event::Inspected { began, verdict, facts: self.facts() }).await;
+            let next = self.uploader.lock().next_inspection();
+            if next.lists_all {
+                remembered = Remembered::default();
             }
             tokio::select! {
                 biased;
-                () = self.users_have_changed(), if has_twin => return,
-                () = sleep_until(next) => {}
+                () = self.users_have_changed(), if next.watches_users => return,
+                () = sleep_until(next.at) => {}
             }
         }
     }
 
-    /// Notes that the folder lacks uploads. A first backup that takes long is no loss, and ends its report itself.
-    async fn note_lack(&self, verdict: Verdict) {
-        let (place, had_uploads) = (&self.member.folder.place, self.standing.lock().expected.revision > 0);
-        if let Verdict::Broken(why) = verdict {
-            self.note_unusable(format!("{place}: {why}"));
-        } else if had_uploads {
-            self.note_unusable(format!("{place}: it has no full backup of this cluster"));
-        } else if self.member.failure(Uploads::Backups).is_none() {
-            let why = format!("{place}: the first full backup is not complete yet");
-            self.member.report(Uploads::Backups, Some(&why)).await;
-        }
+    fn is_settled(&self) -> bool {
+        let facts = self.facts();
+        self.uploader.lock().is_settled(&facts)
     }
 
     /// Waits until the users are newer than the timeline says. Of two histories with the same keys, a restore takes the
@@ -123,43 +96,29 @@ impl Tenure<'_> {
         }
     }
 
-    /// Returns whether a restore should work: this member leads, and its chain has a first piece and a backup.
-    fn is_settled(&self) -> bool {
-        let standing = self.standing.lock();
-        let has_chain =
-            !self.member.world.keeping.changes || standing.expected.piece.is_some() && !standing.must_mend;
-        has_chain && self.member.progress.unbased.get().is_none() && self.member.leads(self.term)
-    }
-
-    fn mend(&self, own: Branch) {
-        if self.member.world.keeping.changes {
-            self.standing.lock().must_mend = true;
-            self.member.progress.looked.notify_one();
-        } else {
-            let revision = self.member.core.machine().figures().revision;
-            self.member
-                .progress
-                .unbased
-                .set(Chain { cluster: own.cluster, millis: 0, revision }, Instant::now());
-        }
-    }
-
     async fn ask_in_time(
         &self,
         own: Branch,
         remembered: &mut Remembered,
+        key_checks: &mut KeyChecks,
     ) -> Result<Option<Verdict>, PlaceError> {
-        let mut answer = pin!(self.ask(own, remembered));
+        let mut answer = pin!(self.ask(own, remembered, key_checks));
         if let Ok(answer) = timeout(limits::AUDIT_INTERVAL, &mut answer).await {
             return answer;
         }
-        self.note_unreadable(format!("{} does not answer", self.member.folder.place));
+        self.tell(Event::InspectionOverdue).await;
         answer.await
     }
 
     /// Returns what a restore would do; `None` if a new timeline must begin first.
-    async fn ask(&self, own: Branch, remembered: &mut Remembered) -> Result<Option<Verdict>, PlaceError> {
-        let (member, expected) = (self.member, self.standing.lock().expected);
+    async fn ask(
+        &self,
+        own: Branch,
+        remembered: &mut Remembered,
+        key_checks: &mut KeyChecks,
+    ) -> Result<Option<Verdict>, PlaceError> {
+        let member = self.member;
+        let expected = self.uploader.lock().expected();
         let mut catalog =
             member.folder.catalog_with(remembered.take(expected.piece.map(|piece| piece.part))).await?;
         member.introduce(&mut catalog).await?;
@@ -169,15 +128,14 @@ impl Tenure<'_> {
         }
         let mut verdict = member.folder.decide(&mut catalog, |catalog| audit(catalog, own, expected)).await?;
         if let Verdict::Sound { revision, .. } = verdict {
-            verdict =
-                self.check_keys(own, revision, &mut catalog).await?.map_or(verdict, Verdict::Undecryptable);
+            verdict = self
+                .check_keys(own, revision, &mut catalog, key_checks)
+                .await?
+                .map_or(verdict, Verdict::Undecryptable);
         }
         remembered.open = Lineage::new(&catalog).open_parts();
-        if let Verdict::Sound { revision, backup, .. } = verdict {
+        if let Verdict::Sound { backup, .. } = verdict {
             remembered.backup = backup;
-            if !member.world.keeping.changes {
-                self.standing.lock().expected.revision = revision;
-            }
             let ends: Vec<Part> = catalog.ends().collect();
             catalog.listed.retain(|part, pieces| {
                 ends.binary_search(part).is_ok() || pieces.last().is_some_and(|last| last.to >= backup)
@@ -194,6 +152,7 @@ impl Tenure<'_> {
         own: Branch,
         uploaded: i64,
         catalog: &mut Catalog,
+        known: &mut KeyChecks,
     ) -> Result<Option<String>, PlaceError> {
         let (folder, encrypts) = (&self.member.folder, self.member.folder.place.is_encrypted());
         let uploads =
@@ -203,13 +162,13 @@ impl Tenure<'_> {
             // A leader without keys continues no encrypted chain, so only the full backup can need one.
             names.truncate(1);
         }
-        let (mut checked, mut renews) = (self.standing.lock().key_checks.clone(), false);
+        let (mut checked, mut renews) = (known.results.clone(), false);
         let keys = folder.places.key_names_in_file();
-        let has_same_keys = self.standing.lock().checked_keys == keys;
+        let has_same_keys = known.keys == keys;
         checked.retain(|name, _| has_same_keys && names.contains(name));
         // Without new pieces, a backup replaces the old ones only after a write.
         let has_no_write = self.member.core.machine().figures().revision <= uploaded;
-        let pieces_stay = has_no_write && !self.member.world.keeping.changes;
+        let pieces_stay = has_no_write && !self.member.has_changes();
         for (number, name) in names.into_iter().enumerate() {
             let Entry::Vacant(entry) = checked.entry(name) else { continue };
             let outlasts_backup = number > 0 && pieces_stay;
@@ -222,14 +181,13 @@ impl Tenure<'_> {
             renews |= has_all != Ok(encrypts);
             entry.insert(has_all.err());
         }
-        // With new keys, this tenure is about to end. A backup before the next one would still need its pieces.
+        // With new keys, this timeline is about to end. A backup before the next one would still need its pieces.
         if renews && !self.has_other_keys() {
             tracing::info!("the newest uploads have other keys than this member; making a full backup");
             self.member.progress.unbased.renew();
         }
         let failure = checked.values().flatten().next().cloned();
-        let mut standing = self.standing.lock();
-        (standing.key_checks, standing.checked_keys) = (checked, keys);
+        *known = KeyChecks { results: checked, keys };
         Ok(failure)
     }
 }

@@ -7,7 +7,7 @@ use crate::mvcc::conditions::Failing;
 
 /// What to do with a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub enum Step {
     Skip,
     /// Changes the condition without an event.
     Record,
@@ -24,7 +24,7 @@ pub(super) fn are_alike(one: &str, other: &str) -> bool {
 }
 
 /// Decides on a failure. All that decisions read is stored whatever the reason says.
-pub(super) fn step(known: Option<&Failing>, new: &Failing) -> Step {
+pub fn step(known: Option<&Failing>, new: &Failing) -> Step {
     let Some(known) = known else { return Step::Announce };
     let is_alike = are_alike(&known.reason, &new.reason);
     let pause = if is_alike { limits::UPLOAD_FAILURE_REMINDER } else { limits::UPLOAD_REASON_INTERVAL };

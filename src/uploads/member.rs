@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
-use super::backup_turns::answers_for;
-use super::failures::{self, Step};
+use super::turns::answers_for;
 use crate::backups::folder::form::Form;
 use crate::backups::folder::names::{Chain, Descent};
 use crate::backups::folder::notes::{Branch, Note};
+use crate::backups::folder::uploader::failures::{self, Step};
 use crate::backups::folder::{Backlog, Catalog, Folder};
 use crate::backups::place::name::Name;
 use crate::backups::place::{Place, PlaceError, Places};
@@ -166,6 +166,16 @@ impl Uploading {
         self.world.clock.unix_millis()
     }
 
+    /// Returns whether the changes between full backups are uploaded too.
+    pub(crate) fn has_changes(&self) -> bool {
+        self.world.keeping.changes
+    }
+
+    /// Returns the revision up to which they were uploaded a moment ago, if this process uploads them and knows that.
+    pub(crate) fn uploaded(&self) -> Option<i64> {
+        *self.progress.uploaded.lock()
+    }
+
     pub(super) fn timeline(&self) -> Option<Timeline> {
         self.core.machine().figures().timeline.filter(|timeline| timeline.cluster == self.core.mine().cluster)
     }
@@ -243,7 +253,7 @@ impl Uploading {
     /// majority until it has taken over.
     pub(crate) async fn finish(&self) {
         let Progress { backlog, unbased, .. } = &*self.progress;
-        if !self.world.keeping.changes || !self.core.is_at_floor() {
+        if !self.has_changes() || !self.core.is_at_floor() {
             return;
         }
         let mut last = None;

@@ -3,7 +3,7 @@
 
 use tokio::time::sleep;
 
-use super::uploads::Uploading;
+use super::member::Uploading;
 use crate::backups::folder::Catalog;
 use crate::backups::folder::form::{Form, looks_encrypted};
 use crate::backups::place::name::Name;

@@ -1,6 +1,6 @@
 //! What the folder of backups must know about the role of the cluster (docs/design/changes.md).
 
-use super::uploads::Uploading;
+use super::member::Uploading;
 use crate::backups::folder::Catalog;
 use crate::backups::folder::names::Descent;
 use crate::backups::folder::notes::{Branch, Note, RoleNote, SavedRole};

@@ -1,4 +1,4 @@
-//! Backups that the members make by themselves. `backup_turns` decides; this module looks into the folder, writes a
+//! Backups that the members make by themselves. `turns` decides; this module looks into the folder, writes a
 //! backup, reads it back, and removes old ones.
 
 use std::time::Duration;
@@ -7,8 +7,8 @@ use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::backup_turns::{Schedule, has_jumped, patience, rank};
-use super::uploads::{Surroundings, Unbased, Uploading, has_reported};
+use super::member::{Surroundings, Unbased, Uploading, has_reported};
+use super::turns::{Schedule, has_jumped, patience, rank};
 use crate::backups::folder::notes::{Branch, Label, Note};
 use crate::backups::folder::retention::{Retention, old_backups, old_notes, old_parts};
 use crate::backups::folder::{Catalog, Folder, History, Lineage};
@@ -97,7 +97,7 @@ impl Member for Uploading {
     fn has_jumped_since(&self, backup: i64) -> bool {
         let figures = self.core.machine().figures();
         // With changes, a jump begins a chain, and that asks for its backup.
-        !self.world.keeping.changes
+        !self.has_changes()
             && self.core.is_leader()
             && has_jumped(backup, figures.revision, figures.is_restored)
     }
@@ -503,5 +503,5 @@ impl<M: Member> Keeper<M> {
 }
 
 #[cfg(test)]
-#[path = "backups_tests.rs"]
+#[path = "full_backups_tests.rs"]
 mod tests;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::uploads::Uploading;
+use super::member::Uploading;
 use crate::backups::folder::Catalog;
 use crate::limits::{self, UPLOAD_PROOF_INTERVAL as INTERVAL};
 use crate::mvcc::conditions::Uploads;

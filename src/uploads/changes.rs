@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::tenure::{Failure, Found, Tenure};
+use super::leader::{Failure, LeaderUploads};
 use crate::backups::folder::names::{PieceName, time};
 use crate::backups::folder::notes::Branch;
 use crate::backups::folder::piece::{self, Piece};
-use crate::backups::folder::{Batch, Catalog, Expected, History, Lineage, Tip};
+use crate::backups::folder::uploader::{BatchStep, Event, FoundChain, UploadedPiece};
+use crate::backups::folder::{Batch, Catalog, History, Lineage, Tip};
 use crate::backups::place::{PlaceError, ReadError, Remedy};
 use crate::env::run_blocking;
 use crate::error::Error;
@@ -63,13 +64,7 @@ fn mark_at(machine: &Machine, revision: i64) -> Result<Option<u32>, Error> {
     }
 }
 
-/// Returns the usual time for an upload of `bytes`, after one of `last_bytes` took `last`.
-fn usual_time(last: Duration, last_bytes: usize, bytes: usize) -> Duration {
-    let slowest = Duration::from_secs((bytes / limits::UPLOAD_SLOWEST) as u64);
-    last.mul_f64(bytes as f64 / last_bytes.max(1) as f64).min(slowest).max(last)
-}
-
-impl Tenure<'_> {
+impl LeaderUploads<'_> {
     /// Keeps the changes after `revision` for some seconds after `since`.
     pub(super) async fn hold(&self, revision: i64, since: Instant) {
         let machine = self.member.core.machine();
@@ -91,8 +86,7 @@ impl Tenure<'_> {
         &self,
         catalog: &mut Catalog,
         branch: Branch,
-        refused_since: Option<Instant>,
-    ) -> Result<Found, Failure> {
+    ) -> Result<FoundChain, Failure> {
         let (member, machine) = (self.member, self.member.core.machine());
         let revision = machine.figures().revision;
         let end = branch.at(revision);
@@ -103,29 +97,33 @@ impl Tenure<'_> {
                 .map(|last| (last, history.has_backup_for(&last.part.chain), history.newest_backup())))
         };
         let Some((last, is_based, backup)) = member.folder.decide(catalog, find).await? else {
-            return Ok(Found::None);
+            return Ok(FoundChain::None);
         };
         let unread = Piece { content: machine.with_state(State::restored), ..Piece::default() };
         let closed = Tip::after(&last, &unread, self.term);
         let read = match member.folder.read(last).await {
-            Err(ReadError::Damaged(_)) => return Ok(Found::Closed(closed)),
+            Err(ReadError::Damaged(_)) => return Ok(FoundChain::Closed(closed)),
             // No chain begins until the folder has accepted the record of a timeline, which shows that uploads work.
             Err(ReadError::NoKey(error) | ReadError::Place(error)) if error.remedy == Remedy::Change => {
-                self.check_refusal_lasts(error, refused_since.unwrap_or_else(Instant::now))?;
+                self.tell(Event::LastPieceRefused).await;
+                if self.uploader.lock().retries_refused_piece() {
+                    return Err(error.into());
+                }
+                tracing::warn!(%error, "the last uploaded changes cannot be read; trying to begin a new chain");
                 member.progress.unbased.distrust(backup);
-                return Ok(Found::Closed(closed));
+                return Ok(FoundChain::Closed(closed));
             }
             read => read.map_err(PlaceError::from)?,
         };
         let Ok(fields) = piece::decode(&last, &read) else {
-            return Ok(Found::Closed(closed));
+            return Ok(FoundChain::Closed(closed));
         };
         // Revisions go back, or name other writes, after all volumes were rolled back.
         if revision < last.to {
-            return Ok(Found::Closed(closed));
+            return Ok(FoundChain::Closed(closed));
         }
         if piece::differ(fields.after, self.blocking(move |machine| mark_at(machine, last.to)).await?) {
-            return Ok(Found::Forked(closed));
+            return Ok(FoundChain::Forked(closed));
         }
         // The writes have waited for their backup under earlier leaders too.
         let age = Duration::from_millis(member.now().saturating_sub(last.part.chain.millis));
@@ -139,29 +137,20 @@ impl Tenure<'_> {
             member.progress.unbased.distrust(backup);
             member.progress.unbased.set(last.part.chain, since);
         }
-        Ok(Found::Open(Tip::after(&last, &fields, self.term)))
-    }
-
-    /// Fails with the refusal of the last piece, until that has lasted long enough to give the piece up.
-    fn check_refusal_lasts(&self, error: PlaceError, since: Instant) -> Result<(), PlaceError> {
-        if since.elapsed() < limits::PIECE_REFUSED {
-            self.standing.lock().refused_since = Some(since);
-            return Err(error);
-        }
-        tracing::warn!(%error, "the last uploaded changes cannot be read; trying to begin a new chain");
-        Ok(())
+        Ok(FoundChain::Open(Tip::after(&last, &fields, self.term)))
     }
 
     /// Uploads the changes, chain after chain.
-    pub(super) async fn upload(&self, own: Branch, found: Found) {
+    pub(super) async fn upload(&self, own: Branch, found: FoundChain) {
         let term = own.timeline.max(self.term);
         let mut ended = match found {
-            Found::None => None,
-            Found::Closed(tip) | Found::Forked(tip) => Some(tip),
-            Found::Open(mut tip) => {
+            FoundChain::None => None,
+            FoundChain::Closed(tip) | FoundChain::Forked(tip) => Some(tip),
+            FoundChain::Open(mut tip) => {
                 let age = Duration::from_millis(self.member.now().saturating_sub(tip.millis));
                 self.member.progress.backlog.lock().resume(tip.revision, age, Instant::now());
-                (tip.term, self.standing.lock().uploaded) = (term, Some(tip.revision));
+                tip.term = term;
+                self.tell(Event::ChainResumed(tip.revision)).await;
                 self.member.look().await;
                 Some(self.follow(tip).await)
             }
@@ -180,7 +169,9 @@ impl Tenure<'_> {
         if !member.leads(self.term) {
             return Err(Error::NoLeader.into());
         }
-        let since = Instant::now().checked_sub(self.waiting_for()).unwrap_or(self.began);
+        let facts = self.facts();
+        let waiting = self.uploader.lock().waiting_for(&facts, Instant::now());
+        let since = Instant::now().checked_sub(waiting).unwrap_or(self.began);
         self.hold(0, Instant::now()).await;
         let first = member.core.machine().with_state(|state| {
             let mut backlog = member.progress.backlog.lock();
@@ -192,11 +183,7 @@ impl Tenure<'_> {
         let mut tip = Tip::first(member.core.mine().cluster, &observed, ended.map(|tip| tip.chain), term);
         tip.mark = self.blocking(move |machine| mark_at(machine, observed.revision)).await?;
         member.progress.unbased.set(tip.chain, since);
-        {
-            let mut standing = self.standing.lock();
-            (standing.uploaded, standing.expected, standing.must_mend) =
-                (Some(tip.revision), Expected::default(), false);
-        }
+        self.tell(Event::ChainBegan(tip.revision)).await;
         if let Some(ended) = ended.filter(|ended| ended.content == observed.content) {
             let (last, from, revision) = (time(ended.millis), ended.revision, observed.revision);
             member.core.metrics().changes.gaps.inc();
@@ -210,7 +197,7 @@ impl Tenure<'_> {
     /// Continues a chain as long as the store has its next changes, and the folder its earlier ones. Returns its end.
     async fn follow(&self, mut tip: Tip) -> Tip {
         let progress = &self.member.progress;
-        while !self.standing.lock().must_mend {
+        while !self.uploader.lock().must_end_chain() {
             let batch = progress.backlog.lock().batch();
             // In this order, no look is from the time of another timeline.
             let Some(batch) = batch.filter(|_| self.member.uploads()) else {
@@ -218,10 +205,12 @@ impl Tenure<'_> {
                 progress.looked.notified().await;
                 continue;
             };
-            let is_uploaded = batch.observed.revision < tip.revision;
-            if batch.observed.content != tip.content
-                || !is_uploaded && !self.upload_batch(&mut tip, batch.clone()).await
-            {
+            let continues = match BatchStep::of(&tip, &batch) {
+                BatchStep::Upload => self.upload_batch(&mut tip, batch.clone()).await,
+                BatchStep::Forget => true,
+                BatchStep::EndChain => false,
+            };
+            if !continues {
                 break;
             }
             progress.backlog.lock().forget(&batch);
@@ -255,33 +244,11 @@ impl Tenure<'_> {
     async fn put(&self, name: PieceName, mut encoder: piece::Encoder, fields: &Piece) {
         encoder.add(fields);
         let (folder, content) = (&self.member.folder, encoder.finish());
-        let (place, last) = (folder.at(&name), self.standing.lock().last_piece);
+        let place = folder.at(&name);
         let bytes = self.retry(|| async { Ok(folder.places.seal(&place, content.clone()).await?) }).await;
         drop(content);
-        let usual = usual_time(
-            last.map_or(Duration::ZERO, |(_, took, _)| took),
-            last.map_or(1, |(.., size)| size),
-            bytes.len(),
-        );
+        let usual = self.uploader.lock().usual_time(bytes.len());
         let took = self.retry(|| async { Ok(folder.put(&place, bytes.clone(), usual).await?) }).await;
-        let mut standing = self.standing.lock();
-        (standing.uploaded, standing.last_piece) = (Some(name.to), Some((Instant::now(), took, bytes.len())));
-        standing.expected = Expected { revision: name.to, piece: Some(name) };
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_large_piece_on_a_slow_link_is_not_taken_for_a_lost_one() {
-        let usual = |millis, last_bytes, bytes| {
-            usual_time(Duration::from_millis(millis), last_bytes, bytes).as_millis()
-        };
-        assert_eq!(usual(30, 200, 400), 30, "small pieces take a round trip");
-        assert_eq!(usual(30, 200, 8 << 20), 64_000, "the speed is not known");
-        assert_eq!(usual(100, 1 << 20, 2 << 20), 200);
-        assert_eq!(usual(4_000, 200, 100), 4_000, "every request is slow");
+        self.tell(Event::PieceUploaded(UploadedPiece { name, took, bytes: bytes.len() })).await;
     }
 }
