@@ -7,39 +7,39 @@
 //! its files. One exception remains: `types` names the runtime and the state storage of `crate::seams`, which is
 //! `adapters::plain` in the product, because openraft's types are generic over them.
 //!
-//! | Layer | Module | Purpose |
+//! | Module | Layer | Purpose |
 //! |---|---|---|
-//! | values | `entry_times` | how long a write waits for each stage of its entry |
-//! | | `types`, `codec` | openraft's types; the bytes of log entries |
-//! | | `messages` | the messages between members |
-//! | state | `machine` | the applied state: apply, and local reads |
-//! | | `snapshot` | snapshots on disk and on their way to a peer |
-//! | | `store` | the values that callers exchange with the store |
-//! | | `adapters` | log and state as openraft requires them |
-//! | | `migrations` | a log from below the floor: the entry that raises it, and the writes that no member may apply again |
-//! | | `core` | [`Core`]: openraft, the log, the state, and the tasks of all parts |
-//! | | `peers` | [`Peers`]: connections and messages to peers |
-//! | rules | `sickness`, `partition` | whether a member's disk is sick; whether it is cut off from the leader |
-//! | | `fitness` | the judge: whether a member is ready, serves, dismisses its clients, or hands over |
-//! | | `compaction_pace` | when compaction pauses for writes |
-//! | | `callers` | which callers wait for a sick disk or a broken link |
-//! | | `space` | whether a write fits on the volume, and below the quota |
-//! | | `proposals` | forwarding and group commit |
-//! | | `lease_timers` | when leases expire |
-//! | parts | `reads` | [`Reads`]: local and linearizable reads |
-//! | | `quota` | [`QuotaKeeper`]: admits writes below the quota |
-//! | | `writes` | [`Writes`]: proposals, alarms and events |
-//! | | `leases` | `Leases`: grants, renewals and expiry |
-//! | | `log_keeper` | `LogKeeper`: makes snapshots, and cuts the log |
-//! | | `reclaiming` | the steps and rounds that give space back |
-//! | | `state_keeper` | [`StateKeeper`]: compaction, defragmentation, and copies of the key index |
-//! | | `backups` | [`Backups`]: backups, restores, and the feed |
-//! | | `membership` | `Members`: changes of the members and of the level; marks |
-//! | | `leadership` | [`Leadership`]: elections and hand-overs |
-//! | | `disk` | opening a disk, its first state, and recovery; [`Repairer`] |
-//! | | `volume` | the task that owns the volume |
-//! | assembly | `member` | [`Consensus`]: launches and stops the parts |
-//! | entrances | `gate`, `service` | [`Gate`], the store as `api` and the embedded client call it; messages from peers |
+//! | `entry_times` | values | how long a write waits for each stage of its entry |
+//! | `types`, `codec` | | openraft's types; the bytes of log entries |
+//! | `messages` | | the messages between members |
+//! | `machine` | state | the applied state: apply, and local reads |
+//! | `snapshot` | | snapshots on disk and on their way to a peer |
+//! | `store` | | the values that callers exchange with the store |
+//! | `adapters` | | log and state as openraft requires them |
+//! | `migrations` | | a log from below the floor: the entry that raises it, and the writes that no member may apply again |
+//! | `core` | | [`Core`]: openraft, the log, the state, and the tasks of all parts |
+//! | `peers` | | [`Peers`]: connections and messages to peers |
+//! | `sickness`, `partition` | rules | whether a member's disk is sick; whether it is cut off from the leader |
+//! | `fitness` | | the judge: whether a member is ready, serves, dismisses its clients, or hands over |
+//! | `compaction_pace` | | when compaction pauses for writes |
+//! | `callers` | | which callers wait for a sick disk or a broken link |
+//! | `space` | | whether a write fits on the volume, and below the quota |
+//! | `proposals` | | forwarding and group commit |
+//! | `lease_timers` | | when leases expire |
+//! | `reads` | parts | [`Reads`]: local and linearizable reads |
+//! | `quota` | | [`QuotaKeeper`]: admits writes below the quota |
+//! | `writes` | | [`Writes`]: proposals, alarms and events |
+//! | `leases` | | `Leases`: grants, renewals and expiry |
+//! | `log_keeper` | | `LogKeeper`: makes snapshots, and cuts the log |
+//! | `reclaiming` | | the steps and rounds that give space back |
+//! | `state_keeper` | | [`StateKeeper`]: compaction, defragmentation, and copies of the key index |
+//! | `backups` | | [`Backups`]: backups, restores, and the feed |
+//! | `membership` | | `Members`: changes of the members and of the level; marks |
+//! | `leadership` | | [`Leadership`]: elections and hand-overs |
+//! | `disk` | | opening a disk, its first state, and recovery; [`Repairer`] |
+//! | `volume` | | the task that owns the volume |
+//! | `member` | assembly | [`Consensus`]: launches and stops the parts |
+//! | `gate`, `service` | entrances | [`Gate`], the store as `api` and the embedded client call it; messages from peers |
 //!
 //! A part has private fields, starts its own tasks, and takes the parts that it needs as arguments.
 

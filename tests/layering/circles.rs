@@ -172,16 +172,17 @@ fn modules_of_a_folder_import_each_other_one_way() {
 }
 
 /// The parts that have a map with the modules in its first column: the crate's sources, the folder, and the map's file.
-const MAPPED: [(&str, &str, &str); 4] = [
+const MAPPED: [(&str, &str, &str); 5] = [
     ("crates/mvcc/src", "", "lib.rs"),
     ("src", "membership", "mod.rs"),
+    ("src", "raft", "mod.rs"),
     ("src", "api", "mod.rs"),
     (PROGRAM, "", "main.rs"),
 ];
 
 #[test]
 fn files_in_the_folders_of_a_part_import_each_other_one_way() {
-    for (package, part, _) in MAPPED.into_iter().chain([("src", "raft", "mod.rs")]) {
+    for (package, part, _) in MAPPED {
         let root = repository().join(package);
         let folders = std::fs::read_dir(root.join(part)).unwrap().map(|entry| entry.unwrap().path());
         let folders: Vec<_> =

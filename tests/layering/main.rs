@@ -9,6 +9,7 @@
 )]
 
 mod circles;
+mod parts;
 mod planted;
 mod spawns;
 
