@@ -12,12 +12,12 @@ use std::sync::mpsc;
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use futures::future::BoxFuture;
-use setstone_base::env::clock::SystemClock;
-use setstone_base::env::network::Tcp;
-use setstone_base::env::random::SystemRandom;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::tasks::Threads;
-use setstone_base::env::{Env, Lookup, Names};
+use setstone_env::clock::SystemClock;
+use setstone_env::random::SystemRandom;
+use setstone_env::real_files::RealFiles;
+use setstone_env::tasks::Threads;
+use setstone_env::tcp::Tcp;
+use setstone_env::{Env, Lookup, Names};
 use setstone_storage::log::{Entry, Log, LogId, Options};
 
 #[derive(Debug)]

@@ -5,9 +5,25 @@ pub mod embedded {
     pub use crate::embedded::cluster_calls;
 }
 
+pub mod env {
+    pub use crate::env::{kubernetes, owner};
+}
+
+pub mod error {
+    pub use crate::error::{Error, Reason, StartError, shortened, urls_without_passwords, without_passwords};
+}
+
 #[cfg(feature = "simulation")]
 pub mod fuzzing {
     pub use crate::fuzzing::{TARGETS, Target};
+}
+
+pub mod identity {
+    pub use crate::identity::*;
+}
+
+pub mod json {
+    pub use crate::json::{is_printable_ascii, is_unprintable, write_json};
 }
 
 pub mod membership {
@@ -46,6 +62,10 @@ pub mod settings {
 #[cfg(feature = "cli")]
 pub mod standby {
     pub use crate::standby::{actions, etcd, request, sides};
+}
+
+pub mod status {
+    pub use crate::status::*;
 }
 
 pub mod transport {

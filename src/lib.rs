@@ -44,10 +44,16 @@ mod discovery;
 mod dismissal;
 mod duties;
 mod embedded;
+#[allow(missing_docs)]
+mod env;
+mod error;
 #[cfg(feature = "simulation")]
 mod fuzzing;
+#[allow(missing_docs)]
+mod identity;
 #[doc(hidden)]
 pub mod internal;
+mod json;
 mod membership;
 mod metrics;
 mod node;
@@ -64,6 +70,8 @@ pub mod simulation;
 #[cfg(feature = "cli")]
 #[allow(missing_docs)]
 mod standby;
+#[allow(missing_docs)]
+mod status;
 #[cfg(test)]
 mod stories;
 mod supervisor;
@@ -77,11 +85,12 @@ mod world;
 
 // The parts in `crates` have the same kind of path as those in `src`.
 use setstone_backups as backups;
-use setstone_base::{compression, env, error, identity, json, limits, proto, sha256, status};
-use setstone_mvcc as mvcc;
+use setstone_mvcc::{self as mvcc, compression};
 #[cfg(feature = "simulation")]
 use setstone_playground as playground;
-use setstone_storage as storage;
+use setstone_proto as proto;
+use setstone_storage::{self as storage, sha256};
+use setstone_types::limits;
 
 pub use self::api::{Clause, Report};
 #[doc(inline)]

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
-/// Maximum number of crates without the feature `p521`, the client included.
-const CRATES: usize = 100;
+/// Maximum number of crates without the feature `p521`, the client and its two parts included.
+const CRATES: usize = 102;
 /// Maximum number of crates that the feature `p521` adds.
 const CRATES_OF_P521: usize = 28;
 

@@ -25,7 +25,7 @@ pub mod object_store;
 pub mod ports;
 mod process;
 pub mod releases;
-#[path = "../../crates/base/src/status.rs"]
+#[path = "../../src/status.rs"]
 #[allow(missing_docs)]
 pub mod status;
 pub mod usage;

@@ -1,5 +1,5 @@
 //! Checks that the generated code in the repository is that of the `.proto` files.
-//! `UPDATE_PROTO=1 cargo test -p setstone-proto` rewrites it. It uses protox, so no `protoc` is needed.
+//! `UPDATE_PROTO=1 cargo test -p setstone-generator` rewrites it. It uses protox, so no `protoc` is needed.
 //!
 //! The client's package has the messages and gRPC clients of the client API. The members' code has the servers of that
 //! API, and all that only members use.
@@ -18,7 +18,7 @@ use tonic_prost_build::Builder;
 /// Folder of the client's generated code, below the repository's root.
 const CLIENT_CODE: &str = "crates/client/src/proto/generated";
 /// Folder of the members' generated code, below the repository's root.
-const MEMBER_CODE: &str = "crates/base/src/proto/generated";
+const MEMBER_CODE: &str = "crates/proto/src/generated";
 
 /// What clients use.
 const CLIENT: [&str; 7] = [
@@ -111,7 +111,7 @@ fn check(folder: &str, write: impl FnOnce(&Path)) {
     let mut stale = &names(&folder) | &names(expected.path());
     stale.retain(|name| read(&folder, name) != read(expected.path(), name));
     if std::env::var_os("UPDATE_PROTO").is_none() {
-        return assert!(stale.is_empty(), "run `UPDATE_PROTO=1 cargo test -p setstone-proto`: {stale:?}");
+        return assert!(stale.is_empty(), "run `UPDATE_PROTO=1 cargo test -p setstone-generator`: {stale:?}");
     }
     for name in stale {
         match read(expected.path(), &name) {
@@ -132,7 +132,7 @@ fn write_member_messages(out: &Path) {
             file.service.clear();
         }
     }
-    let generator = with_messages_of_client().codec_path("crate::proto::lists::CountingCodec");
+    let generator = with_messages_of_client().codec_path("crate::lists::CountingCodec");
     // These two would enlarge every request.
     let command = ".setstone.log.v1.RestoreCommand.command";
     let generator = generator.boxed(format!("{command}.portion")).boxed(format!("{command}.role"));

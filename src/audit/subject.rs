@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use serde_json::Value;
-use setstone_client::mvcc::prefix_end;
+use setstone_types::mvcc::prefix_end;
 
 use crate::limits;
 use crate::mvcc::auth::AuthCommand;

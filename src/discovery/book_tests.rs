@@ -4,7 +4,8 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
 use super::*;
-use crate::env::network::{Listener, Tcp};
+use crate::env::network::Listener;
+use crate::env::tcp::Tcp;
 use crate::identity::PodFacts;
 
 /// A name server with answers set by the test. It records the queries.

@@ -10,7 +10,7 @@ use tonic::{Request, Response, Status};
 
 use super::*;
 use crate::discovery::Directory;
-use crate::env::network::Tcp;
+use crate::env::tcp::Tcp;
 use crate::env::{Clock, Env, Lookup, Names};
 use crate::proto::peer;
 use crate::proto::peer::membership_client::MembershipClient;

@@ -27,7 +27,7 @@ pub(super) fn key_file(bytes: &[u8]) {
         // Either result is fine. An unoptimized `age` panics when some of its errors are formatted.
         return drop(decrypt(&keys, encrypted).map_err(|error| error.to_string()));
     }
-    let text = setstone_base::text::decode(file).unwrap_or_default();
+    let text = setstone_env::text::decode(file).unwrap_or_default();
     let utf16: Vec<u8> = [0xfeff].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
     assert_eq!(Keys::parse(&utf16).map(|keys| keys.names()), Ok(names), "in UTF-16");
     // It refuses a mix of classic and post-quantum keys.

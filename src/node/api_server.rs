@@ -241,7 +241,7 @@ mod tests {
     /// The client reuses its connection, and opens a new one when the server has closed it.
     #[tokio::test]
     async fn one_connection_serves_until_it_ends() {
-        let listener = crate::env::network::listen("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = crate::env::tcp::listen("127.0.0.1:0".parse().unwrap()).unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
         let owner = client(&url).unwrap().unwrap();
         let serving = tokio::spawn(async move {
@@ -286,7 +286,7 @@ mod tests {
         generation: i64,
         page: impl Fn(usize, usize) -> (u16, Value) + Send + 'static,
     ) -> (ApiServer, AbortOnDropHandle<()>) {
-        let listener = crate::env::network::listen("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = crate::env::tcp::listen("127.0.0.1:0".parse().unwrap()).unwrap();
         let owner = client(&format!("http://{}", listener.local_addr().unwrap())).unwrap().unwrap();
         let answer = move |target: &str| {
             let (path, query) = target.split_once('?').unwrap_or((target, ""));

@@ -80,9 +80,9 @@ impl RootPassword {
                 ))
             };
             let text =
-                read_input(&path, KEY_FILE_BYTES).and_then(|content| setstone_base::text::decode(&content));
+                read_input(&path, KEY_FILE_BYTES).and_then(|content| setstone_env::text::decode(&content));
             let text = text.map_err(|error| failed(error.to_string()))?;
-            let password = setstone_base::text::password(&text);
+            let password = setstone_env::text::password(&text);
             if password.is_empty() || password.contains(['\n', '\0']) {
                 return Err(failed("it must contain the password alone, in one line".into()));
             }

@@ -305,7 +305,7 @@ mod tests {
     use super::*;
     use crate::config::{Cluster, SizeFrom};
     use crate::env::Network as _;
-    use crate::env::network::Tcp;
+    use crate::env::tcp::Tcp;
 
     fn resolved(builder: &Builder, variables: &[(&str, &str)]) -> Resolved {
         let variables: Vec<_> =

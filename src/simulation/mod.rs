@@ -105,7 +105,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::env::simulated::variation::{Cure, REVERTED};
+use crate::env::simulated::variation::Cure;
 use crate::env::simulated::{Bug, Seen, Simulating, mix};
 use crate::limits::Threshold;
 pub use crate::world::os_clock;
@@ -198,7 +198,6 @@ fn run_here(seed: u64, options: Options, changes: Changes) -> Report {
     let book = Rc::new(RefCell::new(Book::default()));
     let sink = sink(trace.clone(), invariants.clone(), leases.clone(), book.clone(), now.clone());
     let _simulating = Simulating::begin(mix(seed), options.bug, sink);
-    REVERTED.set(changes.reverted);
     let _thresholds = thresholds.enter();
     let zone = Zone::new(now.clone(), plan.names_cached);
     let links = Arc::new(Links::new(ground.clone(), now.clone()));

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
-use crate::env::network::Tcp;
+use crate::env::tcp::Tcp;
 use crate::env::{Listener, Network, Stream};
 use crate::error::Error;
 

@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use super::*;
 use crate::env::Network as _;
-use crate::env::network::Tcp;
+use crate::env::tcp::Tcp;
 use crate::limits::PerAddress;
 use crate::metrics::Metrics;
 use crate::transport::addresses::Addresses;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use serde_json::Value;
-use setstone_base::proto::content::Change;
+use setstone_proto::content::Change;
 
 use super::*;
 

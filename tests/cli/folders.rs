@@ -176,7 +176,7 @@ fn write_month(folder: &Folder, backup: &str) -> i64 {
             string::encode(1, &name, &mut piece);
             for revision in from + 1..=to {
                 let (key, value) = (format!("key-{}", revision % 1_000).into(), vec![7; 256].into());
-                let change = setstone_base::proto::content::Change {
+                let change = setstone_proto::content::Change {
                     revision,
                     create_revision: revision,
                     version: 1,

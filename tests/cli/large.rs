@@ -5,10 +5,10 @@
 use bytes::Bytes;
 use harness::usage::peak;
 use setstone_backups::etcd::{Origin, Writer};
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::{Files as _, files::Open};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
+use setstone_env::real_files::RealFiles;
+use setstone_env::{Files as _, files::Open};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
 use sha2::{Digest as _, Sha256};
 
 use super::*;

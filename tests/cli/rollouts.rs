@@ -68,7 +68,7 @@ async fn upgrade_and_roll_back(has_users: bool) {
     let mut client = Bystander::start(bystander::go(login).arg(format!("all={}", list(&clients)))).await;
 
     let [old_level, newest] =
-        [releases::last().level, setstone_base::identity::Level::NEWEST.0].map(u64::from);
+        [releases::last().level, setstone_types::identity::Level::NEWEST.0].map(u64::from);
     for (what, program, reads) in [("the upgrade", new, newest), ("the rollback", &old, old_level)] {
         client.notices_nothing(what, async || machines.roll(&mut members, program, "1h").await).await;
         assert!(members.iter().all(|member| levels(member) == [old_level, reads]), "{what}");

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use setstone_backups::etcd::{Origin, Writer};
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::{Files as _, files::Open};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
+use setstone_env::real_files::RealFiles;
+use setstone_env::{Files as _, files::Open};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
 use sha2::{Digest as _, Sha256};
 
 use super::*;
@@ -102,7 +102,7 @@ fn saved(directory: &Path) -> (Member, Vec<u8>) {
 fn a_restore_of_a_strange_file_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let (member, sound) = saved(directory.path());
-    let newest = format!("\"cluster_level\":{}", setstone_base::identity::Level::NEWEST.0);
+    let newest = format!("\"cluster_level\":{}", setstone_types::identity::Level::NEWEST.0);
     until_printed(&newest, || member.run(&["status", "--json"]));
     let before = member.run(&["get", "", "--prefix", "--json"]).stdout;
     let restore = |path: &Path| member.run(&["snapshot", "restore", path.to_str().unwrap(), "--yes"]);

@@ -10,8 +10,8 @@ use setstone::Config;
 use setstone::client::Client;
 use setstone::client::Put;
 use setstone::config::Data;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::identity::{IdentityFile, Level, Ordinal};
+use setstone::internal::identity::{IdentityFile, Level, Ordinal};
+use setstone_env::real_files::RealFiles;
 use setstone_playground::{PodManagement, WhenScaled};
 use tokio::time::Instant;
 

@@ -7,10 +7,10 @@ use std::time::Duration;
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::client::Put;
-use setstone_base::env::Names;
-use setstone_base::env::real_names::Dns;
-use setstone_base::limits::LONE_VOTER_PATIENCE;
+use setstone_env::Names;
+use setstone_env::real_names::Dns;
 use setstone_playground::{DnsMode, Status};
+use setstone_types::limits::LONE_VOTER_PATIENCE;
 use tokio::time::Instant;
 
 use super::founding::one_cluster;

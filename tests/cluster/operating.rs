@@ -7,7 +7,7 @@ use harness::waiting::until;
 use setstone::Error;
 use setstone::client::Client;
 use setstone::client::Put;
-use setstone_base::identity::{NodeId, Ordinal};
+use setstone_types::identity::{NodeId, Ordinal};
 
 use super::world::{World, status_of};
 

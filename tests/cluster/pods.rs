@@ -7,8 +7,8 @@ use harness::waiting::{DEADLINE, until};
 use harness::{Signal, signal_to};
 use setstone::client::Put;
 use setstone::client::{Client, Consistency};
-use setstone_base::identity::Ordinal;
 use setstone_playground::{DnsMode, OrphanStatus, PodManagement, Status, WhenScaled};
+use setstone_types::identity::Ordinal;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 

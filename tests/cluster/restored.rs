@@ -5,9 +5,9 @@ use harness::files::copy;
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
 use setstone::client::Put;
-use setstone_base::identity::Ordinal;
 use setstone_mvcc::KeyValue;
 use setstone_playground::PodManagement;
+use setstone_types::identity::Ordinal;
 use tokio::time::Instant;
 
 use super::founding::one_cluster;

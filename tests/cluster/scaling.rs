@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use harness::waiting::{DEADLINE, until};
 use setstone::client::{self, Client, Remote};
-use setstone_base::identity::{NodeId, Ordinal};
 use setstone_playground::ApiMode;
+use setstone_types::identity::{NodeId, Ordinal};
 use tokio::time::Instant;
 
 use super::load::Load;

@@ -7,8 +7,8 @@ use harness::command::succeeds;
 use harness::status::MemberStatus;
 use harness::waiting::{DEADLINE, until, within};
 use setstone::client::Kv;
-use setstone_base::identity::Ordinal;
 use setstone_playground::Options;
+use setstone_types::identity::Ordinal;
 
 use super::scaling::scale;
 use super::world::{World, status_of};

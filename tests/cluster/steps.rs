@@ -5,8 +5,8 @@
 use harness::Signal;
 use harness::waiting::{DEADLINE, until};
 use setstone::client::Client;
-use setstone_base::identity::Ordinal;
 use setstone_playground::{ApiMode, PodManagement};
+use setstone_types::identity::Ordinal;
 use tokio::time::Instant;
 
 use super::load::Load;

@@ -16,9 +16,9 @@ use rustix::process::Signal;
 use setstone::client::Client as _;
 use setstone::client::Put;
 use setstone_backups as backups;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::identity::{Level, Ordinal};
-use setstone_base::proto::content::item;
+use setstone_env::real_files::RealFiles;
+use setstone_proto::content::item;
+use setstone_types::identity::{Level, Ordinal};
 
 use super::backups::kill;
 use super::load::Load;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use harness::signal_to;
 use harness::waiting::{DEADLINE, until};
-use setstone_base::identity::{NodeId, Ordinal};
 use setstone_playground::ApiMode;
+use setstone_types::identity::{NodeId, Ordinal};
 use tokio::time::Instant;
 
 use super::load::Load;

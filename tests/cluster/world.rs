@@ -11,9 +11,9 @@ use harness::web::{Reply, try_get};
 use rustix::process::Signal;
 use setstone::client::{self, Client, Connection, Consistency, Endpoint, Remote, prefix_end};
 use setstone::client::{Put, Range};
-use setstone_base::identity::Ordinal;
 use setstone_mvcc::KeyValue;
 use setstone_playground::{Options, Playground, PodStatus, Status, WaitError};
+use setstone_types::identity::Ordinal;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 

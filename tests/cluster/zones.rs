@@ -2,7 +2,7 @@
 
 use harness::command::{command, succeeds};
 use harness::waiting::until;
-use setstone_base::identity::Ordinal;
+use setstone_types::identity::Ordinal;
 
 use super::load::Load;
 use super::scaling::members;

@@ -8,7 +8,7 @@ use harness::command::etcd_directory;
 use harness::etcd::{Member, PATIENCE, initial_cluster};
 use harness::waiting::within;
 use harness::{metrics, web};
-use setstone_base::proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
+use setstone_proto::etcdserverpb::{self as pb, cluster_client::ClusterClient};
 use tokio::time::Instant;
 
 use super::aging::Aging;

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use harness::{Dice, noise, prose};
-use setstone_base::proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request as Op};
+use setstone_proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request as Op};
 
 use super::program::{Call, World};
 

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use harness::Dice;
-use setstone_base::proto::authpb::{Permission, UserAddOptions};
-use setstone_base::proto::etcdserverpb::{self as pb, auth_client::AuthClient, watch_request::RequestUnion};
+use setstone_proto::authpb::{Permission, UserAddOptions};
+use setstone_proto::etcdserverpb::{self as pb, auth_client::AuthClient, watch_request::RequestUnion};
 use tonic::Status;
 
 use super::program::{Call, Program, Step, World};

@@ -10,11 +10,11 @@ use harness::command::{command, json, run};
 use setstone::client::{Client, Credentials, Options, Remote};
 use setstone::{Config, Node};
 use setstone_backups as backups;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::proto::authpb::{Permission, UserAddOptions};
-use setstone_base::proto::content::{Change, Head, item};
-use setstone_base::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use setstone_base::proto::etcdserverpb::{self as pb, request_op};
+use setstone_env::real_files::RealFiles;
+use setstone_proto::authpb::{Permission, UserAddOptions};
+use setstone_proto::content::{Change, Head, item};
+use setstone_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use setstone_proto::etcdserverpb::{self as pb, request_op};
 use tokio::time::Instant;
 
 use super::auth::AuthCall;

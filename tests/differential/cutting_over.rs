@@ -10,10 +10,10 @@ use harness::waiting::within;
 use prost::Message as _;
 use setstone::client::{Alarm, AlarmKind, Client, Credentials, NodeId, Options, Put, Refusal, Remote};
 use setstone::{Config, Node};
-use setstone_base::proto::client::FollowRequest;
-use setstone_base::proto::client::follow_request::Step;
-use setstone_base::proto::etcdserverpb::AlarmRequest;
-use setstone_base::proto::etcdserverpb::alarm_request::AlarmAction;
+use setstone_proto::client::FollowRequest;
+use setstone_proto::client::follow_request::Step;
+use setstone_proto::etcdserverpb::AlarmRequest;
+use setstone_proto::etcdserverpb::alarm_request::AlarmAction;
 use tonic::Code;
 
 use super::etcd::Etcd;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use harness::{Dice, web};
 use prost_reflect::{DescriptorPool, MessageDescriptor, SerializeOptions};
 use serde_json::Value;
-use setstone_base::proto::CLIENT_DESCRIPTORS;
+use setstone_proto::CLIENT_DESCRIPTORS;
 
 use super::messages::{broken_json, message};
 

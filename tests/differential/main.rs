@@ -52,8 +52,8 @@ use std::time::Duration;
 
 use harness::command::etcd_directory;
 use setstone::Config;
-use setstone_base::proto::etcdserverpb as pb;
 use setstone_playground::{self as playground, Playground};
+use setstone_proto::etcdserverpb as pb;
 use support::started;
 use tokio::time::Instant;
 

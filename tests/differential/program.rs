@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use harness::Dice;
-use setstone_base::proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request as Op};
+use setstone_proto::etcdserverpb::{self as pb, compare::TargetUnion, request_op::Request as Op};
 
 use super::auth::AuthCall;
 use super::side::Answer;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use setstone_base::proto::etcdserverpb::{
+use setstone_proto::etcdserverpb::{
     self as pb, kv_client::KvClient, lease_client::LeaseClient, maintenance_client::MaintenanceClient,
 };
 use tonic::service::Interceptor;

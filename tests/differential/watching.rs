@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use setstone_base::proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
-use setstone_base::proto::mvccpb;
+use setstone_proto::etcdserverpb::{self as pb, watch_request::RequestUnion};
+use setstone_proto::mvccpb;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::transport::Channel;

@@ -13,7 +13,7 @@ mod manual;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use setstone_base::identity::Level;
+use setstone_types::identity::Level;
 
 fn is_page(name: &str) -> bool {
     Path::new(name).extension().is_some_and(|extension| extension == "md")
@@ -315,9 +315,8 @@ impl Modules {
         let mut all: BTreeMap<_, _> = sources.into_iter().map(|(file, text)| (module(&file), text)).collect();
         // Folders re-export the client's modules, and list them with their own.
         let clients = all.keys().filter_map(|path| path.strip_prefix("/crates/client"));
-        for path in clients
-            .flat_map(|path| ["/src", "/crates", "/crates/base"].map(|to| format!("{to}{path}")))
-            .collect::<Vec<_>>()
+        for path in
+            clients.flat_map(|path| ["/src", "/crates"].map(|to| format!("{to}{path}"))).collect::<Vec<_>>()
         {
             all.entry(path).or_default();
         }

@@ -6,8 +6,8 @@ use std::path::Path;
 use futures::FutureExt as _;
 use setstone::client::{Client, Kv, Refusal};
 use setstone::config::Cluster;
+use setstone::internal::identity::{REQUEST_FILE, Recovery, Request};
 use setstone::{Config, Error, Node};
-use setstone_base::identity::{REQUEST_FILE, Recovery, Request};
 use tokio::runtime::{Builder as Runtimes, Runtime};
 
 use crate::{cluster, leader, ready, soon, start_all};
@@ -54,7 +54,7 @@ async fn the_cluster_serves_while_the_program_of_its_leader_is_blocked() {
 
 /// Returns whether the directory is free for another process.
 fn is_released(directory: &Path) -> bool {
-    let files = std::sync::Arc::new(setstone_base::env::real_files::RealFiles);
+    let files = std::sync::Arc::new(setstone_env::real_files::RealFiles);
     setstone_storage::DataDirectory::open(files, directory).is_ok()
 }
 

@@ -11,8 +11,8 @@ use setstone::client::content::{Change, Head, Item, Repeat, item};
 use setstone::client::{Access, Client, Embedded, KeyValue, Kv, Permission, Put, Refusal, Txn, TxnOp};
 use setstone::{Error, ErrorKind, Node};
 use setstone_backups as backups;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::tasks::Threads;
+use setstone_env::real_files::RealFiles;
+use setstone_env::tasks::Threads;
 
 use crate::start_all;
 use crate::support::ClientPort as _;

@@ -27,9 +27,9 @@ use harness::command::{code, command, run, stderr, stdout};
 use harness::etcd::{Member, initial_cluster};
 use harness::ports::{free_address, free_addresses};
 use harness::web::get;
-use setstone_base::proto::etcdserverpb::cluster_client::ClusterClient;
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
-use setstone_base::proto::etcdserverpb::{
+use setstone_proto::etcdserverpb::cluster_client::ClusterClient;
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::{
     Member as Listed, MemberAddRequest, MemberListRequest, MemberPromoteRequest, MemberRemoveRequest,
     MemberUpdateRequest, PutRequest, RangeRequest,
 };

@@ -7,8 +7,8 @@ use std::process::Command;
 use std::time::SystemTime;
 
 use harness::command::{command, etcd_directory, succeeds};
-use setstone_base::proto::etcdserverpb::RangeRequest;
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::RangeRequest;
+use setstone_proto::etcdserverpb::kv_client::KvClient;
 
 use super::{Calls as _, Member, SETSTONE, initial_cluster, prepared, prepared_cluster, until};
 

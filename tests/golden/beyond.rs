@@ -8,7 +8,7 @@ use harness::web::{self, Answer, Version, post};
 use http::Request;
 use serde_json::{Value, json};
 use setstone::Config;
-use setstone_base::limits;
+use setstone_types::limits;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::{Server, without_ids};

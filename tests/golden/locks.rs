@@ -2,7 +2,7 @@
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use serde_json::{Value, json};
-use setstone_base::proto::CLIENT_DESCRIPTORS;
+use setstone_proto::CLIENT_DESCRIPTORS;
 use tonic::transport::Channel;
 
 use super::{Server, ask, recorded, row, without_ids};

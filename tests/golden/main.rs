@@ -28,8 +28,8 @@ use prost_reflect::{
 use serde_json::{Value, json};
 use setstone::config::AuthConfig;
 use setstone::{Config, Node};
-use setstone_base::limits;
-use setstone_base::proto::CLIENT_DESCRIPTORS;
+use setstone_proto::CLIENT_DESCRIPTORS;
+use setstone_types::limits;
 use support::started;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;

@@ -7,7 +7,7 @@ use futures::{SinkExt, StreamExt};
 use harness::web::{self, Version, post};
 use http::Request;
 use serde_json::{Value, json};
-use setstone_base::limits;
+use setstone_types::limits;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;

@@ -13,7 +13,7 @@ use prost::Message as _;
 use prost_reflect::{DescriptorPool, MethodDescriptor, SerializeOptions};
 use serde_json::Value;
 use setstone::Config;
-use setstone_base::proto::CLIENT_DESCRIPTORS;
+use setstone_proto::CLIENT_DESCRIPTORS;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::Channel;
 use tonic::{Code, Status};

@@ -159,7 +159,7 @@ fn modules_of_a_folder_import_each_other_one_way() {
         let folders = std::fs::read_dir(&root).unwrap().map(|entry| entry.unwrap().path());
         let is_apart = |path: &Path| TOOLS.iter().chain(&["bin"]).any(|name| path.ends_with(name));
         let folders: Vec<_> = folders.filter(|path| path.is_dir() && !is_apart(path)).collect();
-        assert!(folders.len() > 3, "the folders were not found: {folders:?}");
+        assert!(folders.len() > 2, "the folders were not found: {folders:?}");
         for folder in folders {
             let circles = circles(&root, &folder.strip_prefix(&root).unwrap().to_string_lossy());
             assert!(circles.is_empty(), "{} has circles: {circles:#?}", folder.display());

@@ -13,11 +13,11 @@ mod parts;
 mod planted;
 mod spawns;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Everyone may import these.
-const LEAVES: [&str; 14] = [
+const LEAVES: [&str; 13] = [
     "env",
     "limits",
     "budget",
@@ -31,14 +31,13 @@ const LEAVES: [&str; 14] = [
     "compression",
     "sha256",
     "json",
-    "text",
 ];
 
 /// What each part may import beside the leaves.
 type Allowed = BTreeMap<&'static str, Vec<&'static str>>;
 
 /// The parts that are packages of their own.
-const CRATES: [&str; 4] = ["mvcc", "storage", "backups", "playground"];
+const CRATES: [&str; 7] = ["types", "env", "proto", "mvcc", "storage", "backups", "playground"];
 /// The folder of the command line.
 const PROGRAM: &str = "src/bin/setstone";
 /// Test tools look into everything. Only `seams`, `internal` and tests may name them.
@@ -49,25 +48,15 @@ fn repository() -> &'static Path {
 }
 
 /// The sources of each package that has several parts, with their rules.
-fn packages() -> [(PathBuf, Allowed); 3] {
-    let base =
-        ["compression", "env", "error", "identity", "json", "limits", "proto", "sha256", "status", "text"];
-    [
-        (repository().join("src"), allowed()),
-        (repository().join("crates/client/src"), allowed_in_client()),
-        (repository().join("crates/base/src"), base.map(|part| (part, vec![])).into()),
-    ]
+fn packages() -> [(PathBuf, Allowed); 2] {
+    [(repository().join("src"), allowed()), (repository().join("crates/client/src"), allowed_in_client())]
 }
 
 fn allowed_in_client() -> Allowed {
     BTreeMap::from([
-        ("env", vec![]),
-        ("limits", vec![]),
         // The public error names the refusals of the state machine.
         ("error", vec!["mvcc"]),
-        ("identity", vec![]),
         ("proto", vec![]),
-        ("mvcc", vec![]),
         ("transport", vec![]),
         ("client", vec!["mvcc", "proto", "transport"]),
         ("prelude", vec!["client"]),
@@ -78,6 +67,11 @@ fn allowed_in_client() -> Allowed {
 
 fn allowed() -> Allowed {
     BTreeMap::from([
+        ("env", vec![]),
+        ("error", vec![]),
+        ("identity", vec![]),
+        ("json", vec![]),
+        ("status", vec![]),
         ("problems", vec![]),
         ("supervisor", vec![]),
         ("budget", vec![]),
@@ -182,7 +176,7 @@ fn all_sources() -> Vec<(PathBuf, String)> {
 fn sources_with_parts(root: &Path) -> Vec<(PathBuf, String)> {
     let mut files = Vec::new();
     sources(root, &mut files);
-    assert!(files.len() > 20, "the source was not found: {files:?}");
+    assert!(files.len() > 10, "the source was not found: {files:?}");
     files.iter().map(|file| (file.clone(), part_of(file, root))).collect()
 }
 
@@ -210,29 +204,39 @@ fn every_part_imports_only_what_it_may() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+/// Returns the names of all crates that a build of this package needs, with all its features.
+fn dependencies(package: &str) -> BTreeSet<String> {
+    let mut tree = std::process::Command::new(env!("CARGO"));
+    tree.args([
+        "tree",
+        "--frozen",
+        "--all-features",
+        "--edges=normal,build",
+        "--prefix=none",
+        "--package",
+        package,
+    ]);
+    let output = tree.current_dir(repository()).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = String::from_utf8(output.stdout).unwrap();
+    tree.lines().filter_map(|line| line.split(' ').next()).map(ToOwned::to_owned).collect()
+}
+
 #[test]
-fn the_state_machine_knows_neither_the_world_nor_messages() {
-    let root = repository().join("crates/mvcc");
-    let manifest = std::fs::read_to_string(root.join("Cargo.toml")).unwrap();
-    assert!(!manifest.contains("tokio") && !manifest.contains("futures"), "{manifest}");
-    for (file, part) in sources_with_parts(&root.join("src")) {
-        let source = std::fs::read_to_string(&file).unwrap();
-        let product = source
-            .split(
-                "#[cfg(test)]
-mod tests {",
-            )
-            .next()
-            .unwrap();
-        let product = product.replace(
-            "#[cfg(test)]
-use setstone_base::env;",
-            "",
-        );
-        let is_impure = |path: &String| path.split("::").take(2).any(|name| ["env", "proto"].contains(&name));
-        let impure = circles::paths(&code(&product)).into_iter().find(is_impure);
-        let is_test = part == "tests" || file.ends_with("tests.rs");
-        assert!(is_test || impure.is_none(), "{}: {impure:?}", file.display());
+fn the_lower_crates_depend_on_nothing_above_them() {
+    let network = ["setstone-client", "setstone-proto", "hyper", "rustls", "tonic"];
+    let runtime = ["setstone-env", "futures-core", "tokio"];
+    let client = dependencies("setstone-client");
+    assert!(["tokio", "tonic", "rustls"].iter().all(|name| client.contains(*name)), "{client:?}");
+    for (package, forbidden) in [
+        ("setstone-types", [&network[..], &runtime, &["prost"]].concat()),
+        ("setstone-mvcc", [&network[..], &runtime].concat()),
+        ("setstone-env", network.to_vec()),
+        ("setstone-storage", [&network[..], &["setstone-mvcc"]].concat()),
+    ] {
+        let needed = dependencies(package);
+        let wrong: Vec<_> = forbidden.iter().filter(|name| needed.contains(**name)).collect();
+        assert!(needed.contains(package) && wrong.is_empty(), "{package} depends on {wrong:?}");
     }
 }
 
@@ -240,7 +244,7 @@ use setstone_base::env;",
 #[test]
 fn every_permission_is_used() {
     for (root, allowed) in packages() {
-        let used: std::collections::BTreeSet<(String, String)> = sources_with_parts(&root)
+        let used: BTreeSet<(String, String)> = sources_with_parts(&root)
             .into_iter()
             .flat_map(|(file, part)| {
                 let found = imports(&std::fs::read_to_string(file).unwrap());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::{code, sources};
 
 const PATCHES: &str = "tests/planted";
-const BUGS: &str = "crates/base/src/env/simulated/bugs.rs";
+const BUGS: &str = "crates/env/src/simulated/bugs.rs";
 const SCENARIOS: &str = "src/simulation/scenarios/mod.rs";
 const PLANTING: &str = "src/simulation/planting.rs";
 
@@ -41,7 +41,7 @@ fn patches() -> Vec<(String, String)> {
 
 #[test]
 fn the_product_contains_no_planted_bug() {
-    let seams = ["src/simulation", "src/world", "src/bin/setstone/tools", "crates/base/src/env"];
+    let seams = ["src/simulation", "src/world", "src/bin/setstone/tools", "crates/env/src"];
     for (file, code) in [code_in("src"), code_in("crates")].concat() {
         if !seams.iter().any(|seam| file.starts_with(seam)) {
             for word in ["Bug::", "Cure::"] {

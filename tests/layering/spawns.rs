@@ -5,9 +5,9 @@ use super::{TOOLS, all_sources, code, repository};
 /// The other places that start a task or thread: the file's name, their number in it, and what notices a panic.
 const EXCEPTIONS: &[(&str, usize, &str)] = &[
     ("registry.rs", 2, "the supervisor"),
-    ("env/tasks.rs", 2, "the supervisor wraps the work of threads; the caller awaits a job"),
-    ("env/workers.rs", 1, "the program, which waits for the threads of its member"),
-    ("env/late_answers.rs", 1, "the caller of one lookup"),
+    ("tasks/threads.rs", 2, "the supervisor wraps the work of threads; the caller awaits a job"),
+    ("env/src/workers.rs", 1, "the program, which waits for the threads of its member"),
+    ("env/src/late_answers.rs", 1, "the caller of one lookup"),
     ("node/life.rs", 2, "the program: these restart and stop the member, with its supervisor"),
     ("node/mod.rs", 1, "the next start, which waits for the disk to close"),
     ("node/etcd_peers.rs", 1, "only the log: it just gives a hint until the disk has an identity"),

@@ -36,8 +36,8 @@ use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kinds::{CertManager, CertificateSpec, documents, kind, lost, through_its_type};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use setstone_base::identity::PodFacts;
-use setstone_base::limits;
+use setstone::internal::identity::PodFacts;
+use setstone_types::limits;
 
 /// Manifests of the service that embeds a member.
 const EXAMPLE: &str = "examples/service/k8s";
@@ -340,7 +340,7 @@ fn services_lead_to_the_pods_ports() {
             }
         }
         assert_eq!(headless, 1, "{base}");
-        assert_eq!(port("peer"), i32::from(setstone_base::identity::PEER_PORT), "{base}");
+        assert_eq!(port("peer"), i32::from(setstone::internal::identity::PEER_PORT), "{base}");
         let probes = [&set.container.readiness_probe, &set.container.liveness_probe];
         let (prefix, probed) = if base == EXAMPLE { ("/admin", "http") } else { ("", "admin") };
         for (probe, path) in probes.into_iter().zip(["/readyz", "/livez"]) {

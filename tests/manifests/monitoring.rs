@@ -9,7 +9,7 @@ use harness::command::{succeeds, tool};
 use serde_json::Value;
 use setstone::Metrics;
 use setstone::internal::metrics::{ClusterView, PeerLabel, RequestKind};
-use setstone_base::identity::NodeId;
+use setstone_types::identity::NodeId;
 
 use super::kinds::documents;
 use super::root;

@@ -3,9 +3,9 @@
 use harness::waiting::soon;
 use setstone::client::{Client, Compact, Kv, Txn, TxnOp};
 use setstone::testing::TestCluster;
-use setstone_base::limits;
-use setstone_base::proto::etcdserverpb as pb;
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_types::limits;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

@@ -19,9 +19,9 @@ use setstone::client::{
     Client, Connection, Consistency, Credentials, Endpoint, Kv, Options, Range, Remote, Watch, Watched,
 };
 use setstone::testing::TestCluster;
-use setstone_base::proto::authpb;
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item, Lease, Repeat};
+use setstone_proto::authpb;
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item, Lease, Repeat};
 
 use crate::support::known_leader;
 

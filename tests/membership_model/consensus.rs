@@ -11,7 +11,7 @@
 use std::collections::BTreeSet;
 
 use setstone::internal::membership::Change;
-use setstone_base::identity::NodeId;
+use setstone_types::identity::NodeId;
 
 use super::state::{Broken, Durable, Lead, Members, Said, World, ZOMBIE, last_members};
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use setstone::internal::membership::{Applicant, Change, Leading, may_join};
-use setstone_base::identity::{ClusterId, Level, Member, NodeId, Ordinal};
-use setstone_base::limits;
 use setstone_mvcc::cluster::{ClusterCommand, Touched};
+use setstone_types::identity::{ClusterId, Level, Member, NodeId, Ordinal};
+use setstone_types::limits;
 
 use super::model::Model;
 use super::state::{Broken, File, PODS, Said, World, replay};

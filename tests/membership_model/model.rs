@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use setstone_base::identity::Ordinal;
+use setstone_types::identity::Ordinal;
 use stateright::{Model as Explored, Property};
 
 use super::heal;

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use setstone::internal::env::owner::Seen;
 use setstone::internal::membership::Look;
 use setstone::internal::membership::{Desired, Verdict, readiness, verdict};
-use setstone_base::env::owner::Seen;
-use setstone_base::identity::Ordinal;
-use setstone_base::limits;
+use setstone_types::identity::Ordinal;
+use setstone_types::limits;
 
 use super::model::Model;
 use super::rules::missing;
@@ -33,7 +33,7 @@ impl World {
         });
         let members = last_members(&self.volume(at).log).cloned().unwrap_or_default();
         let own = self.volume(at).node;
-        let older = |id: &setstone_base::identity::NodeId| id.ordinal() == own.ordinal() && *id < own;
+        let older = |id: &setstone_types::identity::NodeId| id.ordinal() == own.ordinal() && *id < own;
         let patience =
             if process.waited >= 2 { limits::LEADERLESS_PATIENCE } else { std::time::Duration::ZERO };
         Look {

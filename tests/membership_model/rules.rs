@@ -7,8 +7,8 @@ use setstone::internal::membership::{
     Action, Answer, Answers, Change, Desired, Disk, Facts, Leading, Needed, decide, needed,
 };
 use setstone::internal::membership::{Observed, next_step};
-use setstone_base::identity::Ordinal;
-use setstone_base::status::Location;
+use setstone::internal::status::Location;
+use setstone_types::identity::Ordinal;
 
 /// A mistake.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -79,7 +79,7 @@ impl Rules {
             Mistake::SizeUnknownIsOne => {
                 if matches!(view.desired, Desired::Unknown(_)) {
                     view.desired =
-                        Desired::Known(setstone_base::identity::OrdinalRange { start: 0, size: 1 });
+                        Desired::Known(setstone_types::identity::OrdinalRange { start: 0, size: 1 });
                 }
             }
             _ => {}

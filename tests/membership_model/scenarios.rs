@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use setstone_base::identity::{NodeId, Ordinal};
+use setstone_types::identity::{NodeId, Ordinal};
 
 use super::heal;
 use super::model::{FOREIGN, Model};
@@ -19,7 +19,7 @@ fn model(mistake: Mistake) -> Model {
         rules: Rules(mistake),
         begin: Vec::new(),
         expected: 3,
-        max_voters: setstone_base::limits::MAX_VOTERS,
+        max_voters: setstone_types::limits::MAX_VOTERS,
         zones: "",
         parallel: true,
         late: Vec::new(),

@@ -9,12 +9,12 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use setstone::internal::identity::{Boot, NodeId, Ordinal, OrdinalRange};
 use setstone::internal::membership::{
     Action, Answer, Answers, Asked, ConsensusView, Described, Desired, Disk, Facts, Service, What,
     below_mark, peers_to_ask,
 };
-use setstone_base::identity::{Boot, NodeId, Ordinal, OrdinalRange};
-use setstone_base::limits;
+use setstone_types::limits;
 
 use super::model::Model;
 use super::state::{

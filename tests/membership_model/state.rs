@@ -12,10 +12,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::thread::LocalKey;
 
-use setstone::internal::membership::{Disk, Held, LogId, Vote};
-use setstone_base::identity::{
+use setstone::internal::identity::{
     Boot, ClusterId, DiskIdentity, DiskState, Member, Membership, NodeId, Ordinal,
 };
+use setstone::internal::membership::{Disk, Held, LogId, Vote};
 use setstone_mvcc::cluster::{Cluster, ClusterCommand, Mark, Touched};
 
 /// Number of ordinals.

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 
 use setstone::internal::membership::{Change, Desired, Leading};
 use setstone::internal::membership::{Observed, next_step};
-use setstone_base::identity::{NodeId, OrdinalRange};
 use setstone_mvcc::cluster::Admission;
+use setstone_types::identity::{NodeId, OrdinalRange};
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::rules::locations;

@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use harness::waiting::{LOOK, eventually, until};
 use setstone::client::{Client, Compact, DeleteRange, Kv, Refusal, Snapshot};
 use setstone::{Error, ErrorKind};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
 
 use crate::members::{MIB, connection_to, with_short_logs};
 use crate::support::cluster::Members;
@@ -158,8 +158,7 @@ async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
 
     // The engine holds the restored content in another area now, and remains of the refused one.
     store.backup(&file).await.unwrap();
-    let mut saved =
-        setstone_backups::open(&setstone_base::env::real_files::RealFiles, file.as_ref()).unwrap();
+    let mut saved = setstone_backups::open(&setstone_env::real_files::RealFiles, file.as_ref()).unwrap();
     let (mut leases, mut keys) = (Vec::new(), Vec::new());
     while let Some(item) = saved.next().unwrap() {
         match item.item.unwrap() {

@@ -9,8 +9,8 @@ use setstone::client::{Client, Kv, Remote};
 use setstone::client::{Outcome, Put, Txn, TxnOp};
 use setstone::config::{Cluster, Data, InitialCluster, RequestLimits};
 use setstone::{Config, Node};
-use setstone_base::proto::etcdserverpb::cluster_client::ClusterClient;
-use setstone_base::proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest};
+use setstone_proto::etcdserverpb::cluster_client::ClusterClient;
+use setstone_proto::etcdserverpb::{MemberListRequest, MemberUpdateRequest};
 
 use crate::support::{ClientPort as _, started};
 

@@ -8,11 +8,11 @@ use harness::waiting::{DEADLINE, eventually, until};
 use harness::{metrics, web};
 use setstone::client::{Kv, Options, Remote};
 use setstone::{Config, Node};
-use setstone_base::proto::etcdserverpb::auth_client::AuthClient;
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
-use setstone_base::proto::etcdserverpb::watch_client::WatchClient;
-use setstone_base::proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
-use setstone_base::proto::mvccpb::KeyValue;
+use setstone_proto::etcdserverpb::auth_client::AuthClient;
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::watch_client::WatchClient;
+use setstone_proto::etcdserverpb::{self as pb, request_op, response_op, watch_request};
+use setstone_proto::mvccpb::KeyValue;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -233,7 +233,7 @@ async fn watch(channel: &Channel, options: pb::WatchCreateRequest) -> Streaming<
 async fn events(
     responses: &mut Streaming<pb::WatchResponse>,
     count: usize,
-) -> Vec<setstone_base::proto::mvccpb::Event> {
+) -> Vec<setstone_proto::mvccpb::Event> {
     let mut events = Vec::new();
     while events.len() < count {
         let response = responses.message().await.unwrap().unwrap();

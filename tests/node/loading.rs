@@ -11,10 +11,10 @@ use harness::web::{Reply, get, try_get};
 use setstone::client::{Client, Kv};
 use setstone::config::Cluster;
 use setstone::{Config, Node};
-use setstone_base::env::files::{File, Files, Lock, Open, Space};
-use setstone_base::env::simulated_files::SimulatedFiles;
-use setstone_base::proto::peer::membership_client::MembershipClient;
-use setstone_base::proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
+use setstone_env::files::{File, Files, Lock, Open, Space};
+use setstone_env::simulated_files::SimulatedFiles;
+use setstone_proto::peer::membership_client::MembershipClient;
+use setstone_proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
 use tonic::Code;
 
 use crate::support::channel;
@@ -72,7 +72,7 @@ impl Files for Slow {
 
 /// Returns the environment of a node that has written `k` and stopped. Its files open only while the lock is
 /// free.
-async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone_base::env::Env) {
+async fn written(seed: u64, config: Config) -> (Arc<RwLock<()>>, setstone_env::Env) {
     let held = Arc::new(RwLock::new(()));
     let env = env_with(Slow { files: SimulatedFiles::new(seed), held: held.clone() });
     let node = setstone::internal::start_in(config, env.clone()).await.unwrap();

@@ -11,9 +11,9 @@ use setstone::config::{Data, Maintenance, Tuning};
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node};
 use setstone_backups as backups;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::identity::NodeId;
-use setstone_base::proto::content::{Change, Head, item};
+use setstone_env::real_files::RealFiles;
+use setstone_proto::content::{Change, Head, item};
+use setstone_types::identity::NodeId;
 
 use crate::support::{ClientPort as _, bytes_of, leader_among};
 
@@ -224,7 +224,7 @@ async fn few_snapshots_are_fetched_at_a_time_and_one_that_is_given_up_makes_room
     let store = node.client();
     Kv::put(&store, "k", "v").await.unwrap();
     let mut fetched = Vec::new();
-    for _ in 0..setstone_base::limits::SNAPSHOT_CLIENTS {
+    for _ in 0..setstone_types::limits::SNAPSHOT_CLIENTS {
         fetched.push(store.snapshot().await.unwrap());
     }
     let mut fifth = store.snapshot();

@@ -8,9 +8,9 @@ use harness::waiting::until;
 use setstone::Node;
 use setstone::client::{Client, Connection, Endpoint, KeyValue, Kv, Options};
 use setstone::config::{Maintenance, Tuning};
-use setstone_base::env::Files;
-use setstone_base::env::files::Open;
-use setstone_base::env::real_files::RealFiles;
+use setstone_env::Files;
+use setstone_env::files::Open;
+use setstone_env::real_files::RealFiles;
 
 use crate::support::cluster::{Member, Members};
 use crate::support::member_status;
@@ -24,7 +24,7 @@ pub fn with_short_logs(count: u16) -> Members {
         member.config.tuning = Tuning {
             log_bytes_before_snapshot: MIB,
             log_entries_kept: 5,
-            log_segment_bytes: setstone_base::limits::LOG_SEGMENT_MIN_BYTES as u64,
+            log_segment_bytes: setstone_types::limits::LOG_SEGMENT_MIN_BYTES as u64,
             maintenance: Maintenance { disk_reserve_bytes: 4 * MIB, ..Maintenance::default() },
             ..Tuning::default()
         };

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use harness::waiting::{eventually, soon, until};
 use setstone::client::{Client, Compact, Embedded, Kv};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
 
 use crate::disks::{kept, not_ready};
 use crate::members::{connection_to, flip, with_short_logs};
@@ -26,7 +26,7 @@ async fn filled(count: u16) -> Members {
     members
 }
 
-async fn ids(members: &Members) -> Vec<setstone_base::identity::NodeId> {
+async fn ids(members: &Members) -> Vec<setstone::internal::identity::NodeId> {
     let listed = until("the members", async || members[0].store().members().await.ok()).await;
     listed.value.iter().map(|member| member.id).collect()
 }

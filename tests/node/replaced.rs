@@ -9,7 +9,7 @@ use harness::files::copy;
 use harness::waiting::Looks;
 use setstone::client::{Client, Consistency, Kv, Range};
 use setstone::testing::TestCluster;
-use setstone_base::identity::NodeId;
+use setstone_types::identity::NodeId;
 
 use crate::support::known_leader;
 

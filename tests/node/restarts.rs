@@ -7,8 +7,8 @@ use harness::Member;
 use setstone::client::{Client, Kv};
 use setstone::config::Data;
 use setstone::{Config, Node};
-use setstone_base::proto::etcdserverpb::HashRequest;
-use setstone_base::proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use setstone_proto::etcdserverpb::HashRequest;
+use setstone_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::time::Instant;
 
 use crate::process;

@@ -4,8 +4,8 @@ use std::sync::atomic::Ordering;
 
 use harness::waiting::{eventually, until};
 use setstone::client::{Client, Compact, Kv};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
 
 use crate::disks::kept;
 use crate::members::{MIB, connection_to, with_short_logs};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use harness::waiting::Looks;
 use harness::{Member, Signal};
 use setstone::client::{Client, Kv};
-use setstone_base::identity::NodeId;
+use setstone_types::identity::NodeId;
 use tokio::time::Instant;
 
 use crate::process;

@@ -34,7 +34,7 @@ async fn start(directory: &Path, ending: &str, tuning: Tuning) -> Node {
 /// Creates a volume whose log was purged behind a snapshot of this kind.
 async fn cut_volume(directory: &Path, ending: &str) {
     let tuning = Tuning { log_bytes_before_snapshot: 256 << 10, log_entries_kept: 10, ..Tuning::default() };
-    let log_segment_bytes = setstone_base::limits::LOG_SEGMENT_MIN_BYTES as u64;
+    let log_segment_bytes = setstone_types::limits::LOG_SEGMENT_MIN_BYTES as u64;
     let tuning = Tuning { log_segment_bytes, ..tuning };
     let node = start(directory, ending, tuning).await;
     let store = node.client();

@@ -9,11 +9,11 @@ use harness::ports::free_address;
 use harness::waiting;
 use setstone::config::Traces;
 use setstone::{Config, Node};
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
-use setstone_base::proto::etcdserverpb::{PutRequest, RangeRequest};
-use setstone_base::proto::traces::any_value::Value;
-use setstone_base::proto::traces::trace_service_server::{TraceService, TraceServiceServer};
-use setstone_base::proto::traces::{ExportTraceServiceRequest, ExportTraceServiceResponse, Span};
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::{PutRequest, RangeRequest};
+use setstone_proto::traces::any_value::Value;
+use setstone_proto::traces::trace_service_server::{TraceService, TraceServiceServer};
+use setstone_proto::traces::{ExportTraceServiceRequest, ExportTraceServiceResponse, Span};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -41,7 +41,7 @@ impl TraceService for Collector {
     }
 }
 
-fn text_of(key: &str, attributes: &[setstone_base::proto::traces::KeyValue]) -> String {
+fn text_of(key: &str, attributes: &[setstone_proto::traces::KeyValue]) -> String {
     let found = attributes.iter().find(|attribute| attribute.key == key);
     match found.and_then(|attribute| attribute.value.clone()?.value) {
         Some(Value::StringValue(text)) => text,

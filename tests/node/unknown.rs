@@ -2,7 +2,7 @@
 
 use prost::Message;
 use setstone::Config;
-use setstone_base::proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb as pb;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 

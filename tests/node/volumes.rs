@@ -8,9 +8,9 @@ use harness::waiting::Looks;
 use harness::{Member, Volume};
 use setstone::Error;
 use setstone::client::{Client, Compact, Kv};
-use setstone_base::env::Files;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::tasks::Threads;
+use setstone_env::Files;
+use setstone_env::real_files::RealFiles;
+use setstone_env::tasks::Threads;
 use setstone_storage::engine::state::{EngineKind, open_state_with_reserve};
 use setstone_storage::{Batch, DataDirectory};
 

@@ -8,8 +8,8 @@ use harness::waiting::Looks;
 use setstone::client::{Client, Compact, EventKind, Kv, Watch, WatchEvent, Watched, Watcher};
 use setstone::testing::TestCluster;
 use setstone::{Config, Node};
-use setstone_base::proto::etcdserverpb as pb;
-use setstone_base::proto::etcdserverpb::watch_client::WatchClient;
+use setstone_proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb::watch_client::WatchClient;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -147,7 +147,7 @@ async fn a_client_that_wants_a_leader_is_told_when_there_is_none() {
     let status = timeout(PATIENCE, responses.message()).await.unwrap().unwrap_err();
     assert_eq!((status.code(), status.message()), (Code::Unavailable, "etcdserver: no leader"));
     // From now on, all calls with this metadata fail at once, not only watches.
-    let mut client = setstone_base::proto::etcdserverpb::kv_client::KvClient::new(channel(address).await);
+    let mut client = setstone_proto::etcdserverpb::kv_client::KvClient::new(channel(address).await);
     let mut range =
         tonic::Request::new(pb::RangeRequest { key: "a".into(), serializable: true, ..Default::default() });
     range.metadata_mut().insert("hasleader", "true".parse().unwrap());

@@ -8,9 +8,9 @@ use std::process::Command;
 use harness::bystander::{self, Bystander};
 use harness::command::{command, etcd_directory, succeeds};
 use harness::{Cluster, Signal};
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
-use setstone_base::proto::etcdserverpb::request_op::Request;
-use setstone_base::proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::request_op::Request;
+use setstone_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest};
 
 use super::balancer::Balancer;
 use super::{languages, session, store, support};

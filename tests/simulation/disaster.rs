@@ -1,7 +1,7 @@
 //! Tests of how the simulator reads the advice in a pod's status.
 
 use setstone::simulation::disaster::{Advice, parse};
-use setstone_base::identity::ClusterId;
+use setstone_types::identity::ClusterId;
 
 #[test]
 fn the_command_is_found_in_what_a_pod_says() {

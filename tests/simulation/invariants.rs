@@ -1,8 +1,8 @@
 //! Tests of the invariants, with right histories and with a single mistake in each.
 
 use setstone::simulation::invariants::{Invariants, THERE_MILLIS, UNAWARE_MILLIS};
-use setstone_base::env::simulated::{EntryId, Seen};
-use setstone_base::identity::NodeId;
+use setstone_env::simulated::{EntryId, Seen};
+use setstone_types::identity::NodeId;
 
 const A: u64 = 7;
 const B: u64 = 1 << 48 | 7;

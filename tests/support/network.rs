@@ -10,8 +10,8 @@ use std::task::{Context, Poll, Waker};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use setstone_base::env::network::Tcp;
-use setstone_base::env::{Listener, Network, Stream};
+use setstone_env::tcp::Tcp;
+use setstone_env::{Listener, Network, Stream};
 use tokio::io::{AsyncRead, ReadBuf};
 
 /// The readers that wait while a port is held; `None` while it is not.

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 
 use harness::files::files_below;
-use setstone_base::env::Files;
-use setstone_base::env::files::{About, File, Lock, Open, Space};
-use setstone_base::env::real_files::RealFiles;
+use setstone_env::Files;
+use setstone_env::files::{About, File, Lock, Open, Space};
+use setstone_env::real_files::RealFiles;
 
 /// Size of a new volume, which no test fills.
 const UNLIMITED: u64 = 1 << 40;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use harness::Signal;
 use harness::waiting::until;
 use setstone::client::{Client, KeyValue, Kv, txn};
-use setstone_base::identity::{NodeId, Ordinal};
+use setstone_types::identity::{NodeId, Ordinal};
 
 use crate::load::Load;
 use crate::world::{World, status_of};

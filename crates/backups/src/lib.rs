@@ -40,9 +40,11 @@ use std::fmt::Debug;
 use std::io;
 use std::path::Path;
 
-use setstone_base::{compression, env, error, identity, limits, proto, sha256};
-use setstone_mvcc as mvcc;
-use setstone_storage as storage;
+use setstone_env as env;
+use setstone_mvcc::{self as mvcc, compression};
+use setstone_proto as proto;
+use setstone_storage::{self as storage, sha256};
+use setstone_types::{identity, limits};
 
 pub use self::fit::{check_fit, check_quota, counted_bytes};
 pub use self::limit_items::{item_of_limit, limit_of_item};

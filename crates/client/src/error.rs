@@ -10,7 +10,7 @@ pub(crate) use passwords::{urls_without_passwords, without_quotation};
 pub(crate) use reason::Reason;
 
 use crate::mvcc::check::FEWER_OPERATIONS;
-use crate::mvcc::command::Refusal;
+use crate::mvcc::command::{Refusal, Rejection};
 
 /// Error of a node or a client.
 ///
@@ -110,6 +110,20 @@ pub enum Error {
     /// are deleted. The text names the prefix, its limit and its use.
     #[error("{LIMIT_EXCEEDED}{0}")]
     LimitExceeded(String),
+}
+
+#[doc(hidden)]
+impl From<Rejection> for Error {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Refused(refusal) => Self::Refused(refusal),
+            Rejection::OverLimit(why) => Self::LimitExceeded(why),
+            Rejection::Invalid(why) => Self::Invalid(why),
+            Rejection::Unanswered => {
+                Self::OutcomeUnknown("only the member that took the request can tell".into())
+            }
+        }
+    }
 }
 
 /// Start of the text of [`Error::LimitExceeded`].

@@ -17,10 +17,9 @@ pub use crate::client::remote::mixed_clusters::warning as mixed_clusters;
 pub use crate::client::remote::watch::watch_now;
 pub use crate::client::streams::snapshot::{SnapshotPieces, embedded_snapshot};
 use crate::client::{Answer, Connection, Credentials, Remote, Watcher};
-pub use crate::env::inputs::{read_input, shown_key_path, shown_password_path};
 use crate::error::Error;
 pub use crate::error::passwords::{
-    has_private_key, has_signature, urls_without_passwords, without_passwords, without_quotation,
+    has_private_key, has_signature, shortened, urls_without_passwords, without_passwords, without_quotation,
 };
 pub use crate::error::reason::{INBOUND_BUSY, MESSAGE_TOO_LARGE, REASON_TRAILER, Reason, STARTING};
 use crate::proto::etcdserverpb::downgrade_request::DowngradeAction;
@@ -62,11 +61,6 @@ pub mod tls {
         Allowed, Certificate, is_name_mismatch, provider, says_certificate_is_refused,
     };
 }
-
-/// Maximum number of transactions that are nested one in another. `limits` has the reason.
-pub const TXN_NESTING: usize = crate::limits::TXN_NESTING;
-/// Maximum depth of the messages of a transaction.
-pub const MESSAGE_DEPTH: usize = crate::limits::MESSAGE_DEPTH;
 
 /// Returns whether a watch has continued on a new stream, behind which there may be another store.
 pub fn has_resumed(watcher: &Watcher) -> bool {

@@ -21,21 +21,16 @@
 
 pub mod client;
 #[doc(hidden)]
-pub mod env;
-#[doc(hidden)]
 pub mod error;
 #[doc(hidden)]
-pub mod identity;
-#[doc(hidden)]
 pub mod internal;
-#[doc(hidden)]
-pub mod limits;
-#[doc(hidden)]
-pub mod mvcc;
 pub mod prelude;
 #[doc(hidden)]
 pub mod proto;
 mod transport;
+
+use setstone_env as env;
+use setstone_types::{identity, limits, mvcc};
 
 #[doc(inline)]
 pub use error::{Error, ErrorKind};

@@ -3,7 +3,7 @@
 //! `api` builds commands, `raft` carries them through the log, and [`super::State`] applies them. `api`
 //! checks limits before it proposes. `State` refuses only what depends on the state.
 
-pub use setstone_client::mvcc::command::*;
+pub use setstone_types::mvcc::command::*;
 
 use super::auth::{AuthCommand, By, Principal};
 use super::cluster_state::cluster::ClusterCommand;

@@ -12,13 +12,14 @@
 //!    write nothing of that entry, and stop.
 //! 4. The same commands give the same bytes, events and replies on every member.
 //!
-//! The values that clients also use are in `crates/client/src/mvcc`: requests, results, refusals, their checks, and `queue`.
+//! The values that clients also use are in `crates/types/src/mvcc`: requests, results, refusals, their checks, and `queue`.
 //!
 //! The modules from bottom to top. Each uses only those before it, and each folder's `mod.rs` lists its files.
 //!
 //! | Modules | Job |
 //! |---|---|
 //! | `dense_map` | an ordered map that wastes little memory |
+//! | `compression` | zstd for values |
 //! | `reply` | replies to commands |
 //! | `cluster_state` | replicated state that is not a key: members, alarms, conditions, the role |
 //! | `records` | the history, as records in the engine |
@@ -43,6 +44,7 @@ pub mod auth;
 pub mod checks;
 mod cluster_state;
 pub mod command;
+pub mod compression;
 pub mod dense_map;
 mod key_index;
 pub mod lease;
@@ -61,12 +63,12 @@ mod tests;
 mod writes;
 
 mod refusal {
-    pub use setstone_client::mvcc::command::Refusal;
+    pub use setstone_types::mvcc::command::Refusal;
 }
 
 #[cfg(test)]
-use setstone_base::env;
-use setstone_base::{compression, error, identity, limits, status};
+use setstone_env as env;
+use setstone_types::{identity, limits};
 
 pub use checks::digest::{Digest, DigestReader};
 pub use checks::hash::{HashForm, HashPlan};
@@ -97,7 +99,7 @@ pub use records::revision::Revision;
 pub use records::sealed::Damage;
 pub use records::tally::Tally;
 pub use rules::check;
-pub use setstone_client::mvcc::{EventKind, KeyValue, next_part_pairs, queue};
+pub use setstone_types::mvcc::{EventKind, KeyValue, next_part_pairs, queue};
 pub use space::survey::{Measure, Survey};
 pub use space::usage;
 pub use state::State;

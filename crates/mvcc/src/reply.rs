@@ -1,12 +1,10 @@
 //! Replies to commands. This module contains values only.
 
 /// Result of one operation of a transaction.
-pub use setstone_client::mvcc::command::Outcome as OperationResult;
-pub use setstone_client::mvcc::command::{Deleted, RangeResult, TxnResult};
-use setstone_client::mvcc::{KeyValue, alarm::Alarm};
+pub use setstone_types::mvcc::command::Outcome as OperationResult;
+pub use setstone_types::mvcc::command::{Deleted, RangeResult, Rejection, TxnResult};
+use setstone_types::mvcc::{KeyValue, alarm::Alarm};
 
-use super::refusal::Refusal;
-use crate::error::Error;
 use crate::identity::NodeId;
 
 /// Reply to one request.
@@ -62,37 +60,4 @@ pub struct Lifetime {
 impl Lifetime {
     /// Value for a lease that does not exist.
     pub const UNKNOWN: Self = Self { ttl: -1, granted: 0 };
-}
-
-/// Reason why a request in the log has no reply.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rejection {
-    /// The command changed nothing, for a reason that clients know by name. That list is part of their API, so a new reason
-    /// is a variant here.
-    Refused(Refusal),
-    /// The write would exceed the limit of a prefix, and changed nothing.
-    OverLimit(String),
-    /// The command does not fit the state, and changed nothing.
-    Invalid(String),
-    /// This member cannot tell. The member that sent the request finds the result in its own log.
-    Unanswered,
-}
-
-impl From<Refusal> for Rejection {
-    fn from(refusal: Refusal) -> Self {
-        Self::Refused(refusal)
-    }
-}
-
-impl From<Rejection> for Error {
-    fn from(rejection: Rejection) -> Self {
-        match rejection {
-            Rejection::Refused(refusal) => Self::Refused(refusal),
-            Rejection::OverLimit(why) => Self::LimitExceeded(why),
-            Rejection::Invalid(why) => Self::Invalid(why),
-            Rejection::Unanswered => {
-                Self::OutcomeUnknown("only the member that took the request can tell".into())
-            }
-        }
-    }
 }

@@ -62,7 +62,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use setstone_base::{env, identity, limits};
+use setstone_env as env;
+use setstone_types::{identity, limits};
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};

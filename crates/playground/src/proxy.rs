@@ -17,7 +17,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::env::network::listen;
+use crate::env::tcp::listen;
 use crate::limits::PLAYGROUND_PROXY_CONNECTIONS;
 
 /// Timeout for a connection to a backend, which is on this machine.

@@ -7,6 +7,8 @@
 //! (docs/design/README.md). Calls block unless their documentation says otherwise.
 //!
 //! * `damage`: what every check of persistent data reports
+//! * `sha256`: digests of files
+//! * `identity`: the identity file, and the requests of an administrator
 //! * `reserve`: the space that a member owns, for a volume that is full
 //! * `log`: the segmented write-ahead log
 //! * `engine`: an ordered key-value store, on disk or in memory
@@ -25,15 +27,18 @@ mod damage;
 pub mod directory;
 pub mod engine;
 pub mod etcd_files;
+pub mod identity;
 pub mod log;
 mod remains;
 pub mod reserve;
+pub mod sha256;
 pub mod snapshot;
 
 #[cfg(test)]
 mod testing;
 
-use setstone_base::{env, identity, limits, sha256};
+use setstone_env as env;
+use setstone_types::limits;
 
 pub use damage::Damage;
 pub use directory::DataDirectory;

@@ -10,8 +10,8 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::env::network::Tcp;
 use crate::env::simulated_files::SimulatedFiles;
+use crate::env::tcp::Tcp;
 use crate::env::{Env, Files, Lookup, Names, Random, Tasks, Work, clock::SystemClock, tasks::Threads};
 
 #[derive(Debug)]

@@ -1,7 +1,7 @@
 //! Setstone's own calls about clients that share a cluster: usage, load, and the limits of prefixes.
 
 use bytes::Bytes;
-use setstone_client::mvcc::prefix_end;
+use setstone_types::mvcc::prefix_end;
 
 use super::kv;
 use crate::api::calls::permission::{self, Caller};

@@ -1,6 +1,6 @@
 //! Errors of the client as text for people: what happened, and what to do next. Pure.
 
-use setstone_base::error::Error;
+use setstone::Error;
 
 /// Texts of members and of the operating system, and what to do. The first match counts.
 const ADVICE: [(&str, &str); 33] = [

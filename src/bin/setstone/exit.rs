@@ -5,8 +5,8 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
+use setstone::Error;
 use setstone_backups::BackupError;
-use setstone_base::error::Error;
 
 /// Exit codes. Scripts and probes rely on them, so the meaning of a code never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub struct Failure {
 impl Failure {
     /// Creates a failure from an exit code and a message. A message that quotes much of an input is shortened.
     pub fn new(exit: Exit, text: impl Into<String>) -> Self {
-        Self { exit, text: setstone_base::error::shortened(&text.into()) }
+        Self { exit, text: setstone::internal::error::shortened(&text.into()) }
     }
 
     /// Creates a failure for arguments that are invalid in a way that the parser cannot detect.

@@ -57,7 +57,7 @@ use exit::{Exit, Failure};
 use printing::write_out::Format;
 use setstone::client::{Credentials, Endpoint, Options, Remote};
 use setstone::config::duration;
-use setstone_base::identity::Level;
+use setstone_types::identity::Level;
 
 use self::access::{auth, role, user};
 use self::backups::{import, snapshot};
@@ -326,7 +326,7 @@ fn run_parsed(call: &Call, out: &mut dyn Write) -> Result<Exit, Failure> {
 
 /// Runs the command that the arguments of the process name, and returns the exit code.
 fn main() -> ExitCode {
-    setstone_base::env::system_names::use_built_in_lookups();
+    setstone_env::system_names::use_built_in_lookups();
     // Standard output is not locked, because other threads may write there too.
     let mut out = std::io::BufWriter::with_capacity(64 << 10, std::io::stdout());
     let call = Call::new(std::env::args_os());
@@ -342,7 +342,7 @@ fn main() -> ExitCode {
     let exit = result.unwrap_or_else(|failure| {
         let _ = out.flush();
         if !failure.text.is_empty() {
-            let message = setstone_base::error::without_passwords(&failure.text);
+            let message = setstone::internal::error::without_passwords(&failure.text);
             let message = text::for_output(message.as_bytes(), true);
             log_queue::print_error(&format!("setstone: {}", String::from_utf8_lossy(&message)));
         }

@@ -9,7 +9,7 @@ use setstone::config::duration;
 use setstone::internal::standby::actions::Actions;
 use setstone::internal::standby::etcd::cut_over::CutOver;
 use setstone::internal::standby::request::Request;
-use setstone_base::limits;
+use setstone_types::limits;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

@@ -3,12 +3,12 @@
 
 use bytes::Bytes;
 use clap::CommandFactory;
+use setstone::Error;
 use setstone::client::{Answer, Header, KeyValue, MemberInfo, Status, Version};
-use setstone_base::error::Error;
-use setstone_base::identity::{ClusterId, Level, NodeId};
 use setstone_mvcc::command::{
     Deleted, OperationResult, Range, RangeResult, SortOrder, SortTarget, TxnResult,
 };
+use setstone_types::identity::{ClusterId, Level, NodeId};
 use text::Encoding;
 
 use super::cluster::admin;

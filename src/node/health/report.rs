@@ -9,6 +9,7 @@ use crate::membership::probes::ready;
 use crate::membership::{Local as _, Readiness, What};
 use crate::mvcc::alarm::{Alarm, AlarmKind};
 use crate::mvcc::auth::{Auth, ROOT};
+use crate::mvcc::conditions::{Conditions, Lag, Uploads};
 use crate::mvcc::role::{self, Succession};
 use crate::raft::store::MemberInfo;
 use crate::status::{self, MemberStatus};
@@ -18,6 +19,19 @@ use crate::{limits, problems};
 const ORDERED_READY: &str = "OrderedReady: while one pod is down, as on a dead node, Kubernetes recreates none after it. To \
     switch, delete the StatefulSet with --cascade=orphan, and create it with podManagementPolicy: Parallel \
     (k8s/README.md, \"Switch to Parallel\")";
+
+fn failing_uploads(conditions: &Conditions) -> status::FailingUploads {
+    let [backups, changes, restore, retention] = Uploads::ALL.map(|uploads| {
+        let failing = conditions.failures.get(&uploads)?;
+        Some(status::UploadFailure { member: failing.member.clone(), text: failing.text(uploads) })
+    });
+    status::FailingUploads { backups, changes, restore, retention }
+}
+
+fn lag(conditions: &Conditions, now: i64) -> status::Lag {
+    let Lag { seconds, revisions, halted } = conditions.standby.lag(now);
+    status::Lag { seconds, revisions, halted }
+}
 
 impl Health {
     /// Returns the status without the rows of the duties. Peers ask for it every few seconds, and need only the problems.
@@ -135,7 +149,7 @@ impl Health {
             alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
             raised_alarms,
             backup_failures: failures.chain(folder_note.clone()).collect(),
-            failing_uploads: conditions.failing_uploads(),
+            failing_uploads: failing_uploads(&conditions),
             backup_removal_error: self.disk.metrics.changes.removal_error.lock().clone(),
             backup_keys_lacked_by: self.members_without(&self.places.key_names_in_file()),
             backup_keys,
@@ -155,7 +169,7 @@ impl Health {
             obstacle: obstacle
                 .map(|it| status::FollowerObstacle { two_primaries: it.two_primaries, text: it.text }),
             source_demoted: handover.is_some(),
-            lag: figures.follows.map(|_| conditions.standby.lag(self.now() as i64)),
+            lag: figures.follows.map(|_| lag(&conditions, self.now() as i64)),
             ..MemberStatus::default()
         }
     }

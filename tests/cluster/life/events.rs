@@ -7,7 +7,7 @@ use harness::disasters::blocks;
 use harness::firewall::Firewall;
 use harness::{Dice, metrics};
 use setstone::client::{Kv as _, Refusal};
-use setstone_base::identity::Ordinal;
+use setstone_types::identity::Ordinal;
 use tokio::time::{Instant, timeout};
 
 use super::clients::FIXED;

@@ -38,7 +38,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use harness::Dice;
-use setstone_base::identity::Level;
+use setstone_types::identity::Level;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 

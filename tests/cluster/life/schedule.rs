@@ -3,7 +3,7 @@
 use std::fmt;
 
 use harness::Dice;
-use setstone_base::identity::Ordinal;
+use setstone_types::identity::Ordinal;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {

@@ -14,8 +14,8 @@ use harness::object_store::{Cloud, ObjectStore};
 use harness::status::MemberStatus;
 use harness::{Process, Volume, firewall};
 use setstone::client::{Credentials, Options, Remote};
-use setstone_base::identity::Ordinal;
 use setstone_playground::PodManagement;
+use setstone_types::identity::Ordinal;
 use tokio::time::{Instant, timeout};
 
 use super::link::Link;

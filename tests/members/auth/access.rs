@@ -2,7 +2,7 @@
 
 use prost_reflect::DescriptorPool;
 use setstone::client::{Access, Client, Consistency, Put, Range};
-use setstone_base::proto::{CLIENT_DESCRIPTORS, client as own, etcdserverpb as pb};
+use setstone_proto::{CLIENT_DESCRIPTORS, client as own, etcdserverpb as pb};
 
 use super::world::*;
 
@@ -58,7 +58,7 @@ fn methods() -> Vec<String> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_method_asks_who_calls_and_what_is_roots_is_roots_alone() {
     let (node, _) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let nobody = Calls::to(node.addresses().client).await;
     let forger = nobody.with_token("bad");
     let alice = nobody.user("alice").await;
@@ -103,7 +103,7 @@ async fn every_method_asks_who_calls_and_what_is_roots_is_roots_alone() {
 async fn reads_and_writes_need_permission_for_every_key() {
     use Said::{Denied, Fine};
     let (node, root) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let nobody = Calls::to(node.addresses().client).await;
     let alice = nobody.user("alice").await;
     for (key, end, says) in [
@@ -155,7 +155,7 @@ async fn transactions_need_permission_for_all_that_is_in_them() {
     use Said::{Denied, Fine};
     use pb::request_op::Request as Op;
     let (node, _) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let nobody = Calls::to(node.addresses().client).await;
     let alice = nobody.user("alice").await;
     let compare = |key: &str, end: &str| pb::Compare {
@@ -198,7 +198,7 @@ async fn transactions_need_permission_for_all_that_is_in_them() {
 async fn leases_need_permission_for_the_keys_that_hang_on_them() {
     use Said::{Denied, Fine};
     let (node, root) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let nobody = Calls::to(node.addresses().client).await;
     let alice = nobody.user("alice").await;
     let grant = |id| pb::LeaseGrantRequest { id, ttl: 60 };
@@ -269,7 +269,7 @@ async fn leases_need_permission_for_the_keys_that_hang_on_them() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_see_themselves_and_the_program_in_the_same_process_sees_everything() {
     let (node, root) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let alice = remote(node.addresses().client, Some(("alice", "alice")));
     assert_eq!(alice.user_get("alice").await.unwrap().value, ["r"]);
     assert_eq!(alice.role_get("r").await.unwrap().value.len(), 2);

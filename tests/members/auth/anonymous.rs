@@ -43,7 +43,7 @@ pub struct Call {
 }
 
 static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| {
-    let pool = DescriptorPool::decode(setstone_base::proto::CLIENT_DESCRIPTORS).unwrap();
+    let pool = DescriptorPool::decode(setstone_proto::CLIENT_DESCRIPTORS).unwrap();
     let mut calls = Vec::new();
     for method in pool.services().flat_map(|service| service.methods().collect::<Vec<_>>()) {
         let grpc = format!("/{}/{}", method.parent_service().full_name(), method.name());

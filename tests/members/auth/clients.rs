@@ -5,7 +5,7 @@ use std::time::Duration;
 use setstone::client::{Client, Consistency, KeptLease, Put, Range, Watch, Watched};
 use setstone::config::Tokens;
 use setstone::testing::TestCluster;
-use setstone_base::limits;
+use setstone_types::limits;
 use tokio::time::timeout;
 
 use super::world::*;

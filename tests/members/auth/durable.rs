@@ -3,7 +3,7 @@
 use setstone::Config;
 use setstone::client::{Client, Put};
 use setstone::config::{Data, Tokens, Tuning};
-use setstone_base::limits;
+use setstone_types::limits;
 use tokio::time::Instant;
 
 use super::world::*;

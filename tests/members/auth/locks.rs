@@ -3,7 +3,7 @@
 
 use prost::Message;
 use setstone::client::Access;
-use setstone_base::proto::{etcdserverpb as pb, v3electionpb, v3lockpb};
+use setstone_proto::{etcdserverpb as pb, v3electionpb, v3lockpb};
 use tonic::{Code, Status};
 
 use super::world::*;
@@ -35,7 +35,7 @@ where
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn locks_and_elections_need_the_keys_of_their_queue() {
     let (node, root) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     root.role_grant_permission("r", permission(Access::ReadWrite, "l/", "l0")).await.unwrap();
     let nobody = Calls::to(node.addresses().client).await;
     let alice = nobody.user("alice").await;
@@ -85,7 +85,7 @@ async fn locks_and_elections_need_the_keys_of_their_queue() {
 async fn a_range_in_parts_needs_all_its_keys_and_a_snapshot_needs_root() {
     use Said::{Denied, Fine, Nobody};
     let (node, _root) =
-        with_users(config(setstone::config::Tokens::Simple, setstone_base::limits::TOKEN_TTL)).await;
+        with_users(config(setstone::config::Tokens::Simple, setstone_types::limits::TOKEN_TTL)).await;
     let nobody = Calls::to(node.addresses().client).await;
     let (alice, root) = (nobody.user("alice").await, nobody.user("root").await);
     let range = |key: &str| pb::RangeRequest { key: bytes(key), range_end: bytes("s"), ..Default::default() };

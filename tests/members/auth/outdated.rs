@@ -4,8 +4,8 @@ use futures::StreamExt as _;
 use harness::waiting::Looks;
 use setstone::Node;
 use setstone::client::{Client, Connection, Credentials, Kv, Options};
-use setstone_base::limits;
-use setstone_base::proto::content::Head;
+use setstone_proto::content::Head;
+use setstone_types::limits;
 
 use super::anonymous::{Call, Outcome, Round};
 use super::phases::open_cluster;

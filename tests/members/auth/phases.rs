@@ -5,11 +5,11 @@ use harness::files::copy;
 use harness::waiting::{Looks, eventually, until};
 use setstone::client::{Client, Connection, Endpoint, Kv, Options, Remote, Watch, Watched};
 use setstone::config::Cluster;
+use setstone::internal::identity::{REQUEST_FILE, Recovery, Request};
 use setstone::{Config, Error};
-use setstone_base::identity::{REQUEST_FILE, Recovery, Request};
-use setstone_base::proto::content::item::Item as Kind;
-use setstone_base::proto::content::{Change, Head, Item};
-use setstone_base::proto::{authpb, etcdserverpb as pb};
+use setstone_proto::content::item::Item as Kind;
+use setstone_proto::content::{Change, Head, Item};
+use setstone_proto::{authpb, etcdserverpb as pb};
 use tokio::time::Instant;
 
 use super::anonymous::{Call, KEY, Outcome, Round, call_until_all_ask_for_a_user};
@@ -197,8 +197,8 @@ async fn a_survivor_serves_its_users_until_it_restarts_and_no_other_client_while
     survivor.stop().await;
 
     let (cluster, node) = (
-        setstone_base::identity::ClusterId(header.cluster_id),
-        setstone_base::identity::NodeId(header.member_id),
+        setstone_types::identity::ClusterId(header.cluster_id),
+        setstone_types::identity::NodeId(header.member_id),
     );
     let recovery = Request::Recover(Recovery { cluster, node, everyone: true, ..Recovery::default() });
     std::fs::write(survivor.volume.root.join(REQUEST_FILE), recovery.encode()).unwrap();

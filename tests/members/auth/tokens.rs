@@ -6,8 +6,8 @@ use std::time::Duration;
 use futures::future;
 use setstone::config::{Jwt, Tokens};
 use setstone::testing::TestCluster;
-use setstone_base::limits;
-use setstone_base::proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb as pb;
+use setstone_types::limits;
 use tokio::time::Instant;
 
 use super::world::*;

@@ -2,9 +2,9 @@
 
 use setstone::client::{Client, Put};
 use setstone::config::Tokens;
-use setstone_base::limits;
-use setstone_base::proto::etcdserverpb as pb;
-use setstone_base::proto::etcdserverpb::watch_client::WatchClient;
+use setstone_proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb::watch_client::WatchClient;
+use setstone_types::limits;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;

@@ -7,8 +7,8 @@ use prost::Message;
 use setstone::client::{Access, Credentials, Options, Permission, Remote};
 use setstone::config::{AuthConfig, Tokens};
 use setstone::{Config, Node};
-use setstone_base::limits;
-use setstone_base::proto::etcdserverpb as pb;
+use setstone_proto::etcdserverpb as pb;
+use setstone_types::limits;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 

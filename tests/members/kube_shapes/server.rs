@@ -8,10 +8,10 @@ use pb::request_op::Request;
 use pb::response_op::Response;
 use setstone::client::prefix_end;
 use setstone::testing::TestCluster;
-use setstone_base::proto::etcdserverpb::kv_client::KvClient;
-use setstone_base::proto::etcdserverpb::lease_client::LeaseClient;
-use setstone_base::proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use setstone_base::proto::{etcdserverpb as pb, mvccpb};
+use setstone_proto::etcdserverpb::kv_client::KvClient;
+use setstone_proto::etcdserverpb::lease_client::LeaseClient;
+use setstone_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use setstone_proto::{etcdserverpb as pb, mvccpb};
 use tonic::Status;
 use tonic::transport::Channel;
 

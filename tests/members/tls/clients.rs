@@ -11,7 +11,7 @@ use harness::waiting::until;
 use setstone::Config;
 use setstone::client::{Access, ClientTls, Credentials, Kv, Options, Permission, Remote};
 use setstone::config::AuthConfig;
-use setstone_base::limits;
+use setstone_types::limits;
 
 use super::world::{World, alone, hasty, https, options, remote};
 use crate::support::{SETSTONE, started};

@@ -9,10 +9,10 @@ use futures::future::BoxFuture;
 use harness::certificates::{Authority, Wanted};
 use setstone::client::{Options, Remote};
 use setstone::config::{Cluster, PeerTls, SizeFrom};
+use setstone::internal::identity::PodFacts;
 use setstone::internal::transport::tls::{Identity, KeyPair, Tls};
-use setstone_base::env::network::Tcp;
-use setstone_base::env::{Lookup, Names};
-use setstone_base::identity::PodFacts;
+use setstone_env::tcp::Tcp;
+use setstone_env::{Lookup, Names};
 
 use crate::support::cluster::Members;
 use crate::support::shelf::Shelf;

@@ -152,7 +152,7 @@ impl Decoder {
         if self.head.name != name.to_string() {
             return Err(format!(
                 "is foreign: it was uploaded as {:?}",
-                crate::error::shortened(&self.head.name)
+                setstone_client::internal::shortened(&self.head.name)
             ));
         }
         if self.has_gap || self.revisions != (name.from < name.to).then(|| (name.from + 1, name.to)) {

@@ -60,7 +60,7 @@ impl Location {
                 "{scheme}:// takes no password and no port; use {scheme}://BUCKET/NAME, and the variables of the cloud"
             ));
         }
-        if crate::error::has_signature(rest) {
+        if setstone_client::internal::has_signature(rest) {
             return Err(format!("{scheme}:// takes no signature; use the variables of the cloud"));
         }
         let key = Path::parse(key).map_err(|error| format!("{scheme}://{rest}: {error}"))?;

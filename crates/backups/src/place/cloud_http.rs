@@ -121,7 +121,7 @@ impl HttpService for Checked {
                     "the answer has more than the limit of {} bytes; check the endpoint and the proxy",
                     limits::BACKUP_ANSWER_BYTES
                 )),
-                _ if is_list => match setstone_base::text::decode(&body) {
+                _ if is_list => match setstone_env::text::decode(&body) {
                     Ok(text) => {
                         let flaw = flaw(&text).map(str::to_owned);
                         // `object_store` must parse the text that was checked.

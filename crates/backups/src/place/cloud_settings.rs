@@ -19,9 +19,9 @@ use reqwest::Url;
 use super::{cloud_http, sse, web};
 use crate::env::Files as _;
 use crate::env::real_files::{RealFiles, read_input, shown_key_path};
-use crate::error::without_quotation;
 use crate::limits;
 use setstone_client::internal::tls::CaBundle;
+use setstone_client::internal::without_quotation;
 
 /// A cloud with object storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use age::stream::StreamWriter;
 use age::{DecryptError, Decryptor, Encryptor, Identity, Recipient, pq, x25519};
 use parking_lot::Mutex;
-use setstone_base::text;
+use setstone_env::text;
 
 use crate::limits;
 

@@ -139,7 +139,7 @@ impl FromStr for Place {
 
     fn from_str(text: &str) -> Result<Self, String> {
         // Logs and the status show places, and a backup would get the key as its name.
-        if crate::error::has_private_key(text) {
+        if setstone_client::internal::has_private_key(text) {
             return Err(
                 "this is a private key, not a place; give the path of its file with --backup-key-file".into(),
             );
@@ -254,7 +254,9 @@ impl Place {
 
     fn error(&self, remedy: Remedy, reason: impl fmt::Display) -> PlaceError {
         // An object store's error has the URL of its endpoint or proxy.
-        let reason = crate::error::shortened(&crate::error::without_passwords(&reason.to_string()));
+        let reason = setstone_client::internal::shortened(&setstone_client::internal::without_passwords(
+            &reason.to_string(),
+        ));
         PlaceError { place: self.to_string(), reason, remedy }
     }
 

@@ -20,7 +20,7 @@ pub(super) fn check(url: &str) -> Result<(), String> {
 
 /// Returns a URL without its password, and without its query, which may be a signature.
 pub(super) fn without_secrets(url: &str) -> String {
-    let hidden = crate::error::urls_without_passwords(url);
+    let hidden = setstone_client::internal::urls_without_passwords(url);
     let hidden = hidden.split(['?', '#']).next().unwrap_or_default();
     match hidden.split('/').nth(2).and_then(|authority| authority.rsplit_once('@')) {
         // A user without a password is a token.

@@ -97,30 +97,6 @@ impl From<Transaction> for TxnOp {
     }
 }
 
-impl From<Txn> for TxnOp {
-    fn from(txn: Txn) -> Self {
-        Self::Txn(txn)
-    }
-}
-
-impl From<Put> for TxnOp {
-    fn from(put: Put) -> Self {
-        Self::Put(put)
-    }
-}
-
-impl From<Range> for TxnOp {
-    fn from(range: Range) -> Self {
-        Self::Range(range)
-    }
-}
-
-impl From<DeleteRange> for TxnOp {
-    fn from(delete: DeleteRange) -> Self {
-        Self::DeleteRange(delete)
-    }
-}
-
 /// Writes a key. [`Put`] has more options.
 pub fn put(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Put {
     Put { key: bytes(key), value: bytes(value), ..Put::default() }

@@ -8,6 +8,19 @@ pub fn without_passwords(message: &str) -> String {
     without_private_keys(message).split_inclusive(char::is_whitespace).map(urls_without_passwords).collect()
 }
 
+/// Returns a message without its middle if it is too long. Its start names the source, and its end the reason.
+pub fn shortened(message: &str) -> String {
+    const HALF: usize = crate::limits::QUOTING_ERROR_BYTES / 2;
+    if message.len() <= 2 * HALF {
+        return message.to_owned();
+    }
+    // First, because a part of a URL is not recognized as one.
+    let message = without_passwords(message);
+    let (start, rest) = message.split_at(message.floor_char_boundary(HALF));
+    let (_, end) = rest.split_at(rest.ceil_char_boundary(rest.len().saturating_sub(HALF)));
+    format!("{start} […] {end}")
+}
+
 /// Returns whether a text has a private key of age, or one in PEM.
 pub fn has_private_key(text: &str) -> bool {
     without_private_keys(text) != text

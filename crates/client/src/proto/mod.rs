@@ -1,7 +1,7 @@
 //! Protobuf messages and gRPC clients of the client API.
 //!
 //! The files in `generated` are made from the `.proto` files in the repository's folder `proto`. After a change of
-//! those, run `UPDATE_PROTO=1 cargo test -p setstone-proto`.
+//! those, run `UPDATE_PROTO=1 cargo test -p setstone-generator`.
 
 pub(crate) mod nested;
 

@@ -1,7 +1,7 @@
 //! Users, permissions, and the sender of a request.
 
 use bytes::Bytes;
-pub use setstone_client::mvcc::auth::{Access, Permission};
+pub use setstone_types::mvcc::auth::{Access, Permission};
 
 use super::Roles;
 

@@ -13,7 +13,7 @@
 
 use std::collections::BTreeSet;
 
-pub use setstone_client::mvcc::alarm::{Alarm, AlarmKind};
+pub use setstone_types::mvcc::alarm::{Alarm, AlarmKind};
 
 use crate::identity::NodeId;
 use crate::limits;

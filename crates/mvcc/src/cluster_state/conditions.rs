@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use super::role::Succession;
 use crate::identity::Level;
 use crate::limits;
-use crate::status::{FailingUploads, Lag, UploadFailure};
 
 /// The first level that records how far the standbys of a cluster have got.
 pub const POSITIONS_LEVEL: Level = Level(6);
@@ -140,20 +139,22 @@ impl Conditions {
         }
     }
 
-    /// Returns the failures as the status has them.
-    pub fn failing_uploads(&self) -> FailingUploads {
-        let [backups, changes, restore, retention] = Uploads::ALL.map(|uploads| {
-            let failing = self.failures.get(&uploads)?;
-            Some(UploadFailure { member: failing.member.clone(), text: failing.text(uploads) })
-        });
-        FailingUploads { backups, changes, restore, retention }
-    }
-
     /// Returns why the leader of `term` does not raise the level. The reasons of earlier leaders do not count, because
     /// a leader of an older version would not correct them.
     pub fn level_held_back(&self, term: u64) -> Option<&str> {
         self.held_level.as_ref().filter(|held| held.term == term).map(|held| &*held.reason)
     }
+}
+
+/// How far a store is behind the one that it follows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Lag {
+    /// Age of the newest state of the source that the store has; `None` if that is unknown.
+    pub seconds: Option<i64>,
+    /// Number of revisions that it lacks; `None` if the source has not answered lately.
+    pub revisions: Option<i64>,
+    /// Whether it refuses its source.
+    pub halted: bool,
 }
 
 impl Standby {

@@ -2,7 +2,7 @@
 
 use std::ops::{Bound, RangeBounds};
 
-use setstone_client::mvcc::prefix_end;
+use setstone_types::mvcc::prefix_end;
 
 use super::blocks::Blocks;
 use super::prefix_limits::{Amount, Limit, PrefixLimits};

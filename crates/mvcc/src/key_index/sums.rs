@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
 use prost::encoding::encode_varint;
-pub use setstone_client::mvcc::KvHash;
+pub use setstone_types::mvcc::KvHash;
 
 use super::index::Index;
 use crate::limits;

@@ -1,7 +1,7 @@
 //! Validation of a request independently of the state, before it is proposed. The client has the checks of the form;
 //! this module adds that of the depth.
 
-pub use setstone_client::mvcc::check::*;
+pub use setstone_types::mvcc::check::*;
 
 use crate::command::{Txn, TxnOp};
 use crate::limits;

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use setstone_client::mvcc::prefix_end;
+use setstone_types::mvcc::prefix_end;
 
 use crate::State;
 use crate::key_index::index::Span;

@@ -4,7 +4,7 @@
 //! scan, which sees the state at the operation's place in its transaction.
 
 use bytes::Bytes;
-use setstone_client::mvcc::prefix_end;
+use setstone_types::mvcc::prefix_end;
 
 use super::entry_run::EntryRun;
 use super::treatment::{Deferred, Treatment};

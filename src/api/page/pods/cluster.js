@@ -2,7 +2,7 @@
 // What the reports of the pods say together. The members decide what a report has; this page only compares them.
 
 /**
- * The parts of a member's status that this page reads. `crates/base/src/status.rs` defines them.
+ * The parts of a member's status that this page reads. `src/status.rs` defines them.
  * @typedef {{id: string, name: string, learner: boolean}} Member
  * @typedef {{node: ?string, zone: ?string}} Place
  * @typedef {{members: number, nodes: ?number, zones: ?number, locations: {ordinal: number, location: Place}[]}} Survival

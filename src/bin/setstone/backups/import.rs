@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use futures::TryStreamExt as _;
-use setstone_base::limits::REQUEST_BYTES_MAX;
+use setstone_types::limits::REQUEST_BYTES_MAX;
 
 use self::parser::Parser;
 use self::staged::Staged;

@@ -20,9 +20,9 @@ use futures::{Stream, TryStreamExt as _};
 pub(super) use self::plan::Saved;
 use setstone::client::content::{Item, item};
 use setstone::client::{Client as _, Consistency, Range, Refusal, Remote, prefix_end};
+use setstone::{Error, ErrorKind};
 use setstone_backups as backups;
-use setstone_base::env::tasks::Threads;
-use setstone_base::error::{Error, ErrorKind};
+use setstone_env::tasks::Threads;
 
 use self::report::Report;
 use self::writer::Writer;

@@ -13,15 +13,15 @@ use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use serde_json::json;
+use setstone::Error;
 use setstone::client::{Client, Connection, Snapshot};
+use setstone::internal::error::Reason;
 use setstone_backups::folder::{self, Only, Saved};
 use setstone_backups::place::{Fetched, Place, PlaceError, Places, Spool, Upload};
-use setstone_base::env::clock::SystemClock;
-use setstone_base::env::files::Open;
-use setstone_base::env::{Clock as _, Files as _};
-use setstone_base::error::Error;
-use setstone_base::error::Reason;
-use setstone_base::limits;
+use setstone_env::clock::SystemClock;
+use setstone_env::files::Open;
+use setstone_env::{Clock as _, Files as _};
+use setstone_types::limits;
 
 use self::doubt::Doubt;
 use self::encryption::FormOption;

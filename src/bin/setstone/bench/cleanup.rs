@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use setstone::Error;
 use setstone::client::{
     Client, Connection, Consistency, DeleteRange, Endpoint, KeyValue, Options, Range, Remote, Txn, TxnOp,
 };
-use setstone_base::error::Error;
-use setstone_base::limits::TXN_OPERATIONS;
+use setstone_types::limits::TXN_OPERATIONS;
 
 use super::options::Plan;
 use super::payload::Payload;
@@ -80,7 +80,7 @@ async fn revision(plan: &Plan, endpoints: &[Endpoint], options: &Options) -> Res
         let connection = Connection::new(endpoint.clone(), options);
         match connection.get(range.clone(), Consistency::Linearizable).await {
             Ok(answer) => {
-                let random = Arc::new(setstone_base::env::random::SystemRandom);
+                let random = Arc::new(setstone_env::random::SystemRandom);
                 return Ok((
                     Remote::with_random(endpoints.to_vec(), options, random)?,
                     answer.header.revision,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use setstone::config::duration;
-use setstone_base::limits::REQUEST_BYTES_MAX;
+use setstone_types::limits::REQUEST_BYTES_MAX;
 
 /// Put a load on the endpoints, and measure throughput and latency
 #[derive(Args, Clone, Debug)]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use setstone::Error;
 use setstone::client::{Client, Connection, Consistency, Endpoint, KeepAlives, Options};
-use setstone_base::error::Error;
 use setstone_mvcc::command::{Compare, CompareResult, Operand, Put, Range, Txn, TxnOp};
 use tokio::task::LocalSet;
 

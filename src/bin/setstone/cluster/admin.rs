@@ -8,8 +8,8 @@ use http::request;
 use serde_json::Value;
 use setstone::client::Endpoint;
 use setstone::internal::problems;
+use setstone::internal::status::{DutyStatus, LocatedMember, MemberStatus, Timing};
 use setstone::internal::transport::http1::Requests;
-use setstone_base::status::{DutyStatus, LocatedMember, MemberStatus, Timing};
 use setstone_mvcc::role::NO_SOURCE;
 use tokio::net::TcpStream;
 

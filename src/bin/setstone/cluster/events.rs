@@ -6,9 +6,9 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use clap::Args;
 use serde_json::{Value, json};
+use setstone::Error;
 use setstone::client::{Answer, Client, EventInfo, Header};
-use setstone_base::error::Error;
-use setstone_base::error::Reason;
+use setstone::internal::error::Reason;
 
 use super::{admin, status};
 use crate::Global;

@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use serde_json::json;
 use setstone::client::{Answer, Client, Consistency, Endpoint, MemberInfo, Options, Remote};
-use setstone_base::identity::NodeId;
+use setstone_types::identity::NodeId;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

@@ -4,9 +4,9 @@ use std::io::Write;
 
 use clap::Args;
 use serde_json::{Map, Value, json};
-use setstone_base::limits;
-use setstone_base::proto::sharing::{UsageRequest, UsageResponse, UsageRow};
 use setstone_client::internal;
+use setstone_proto::sharing::{UsageRequest, UsageResponse, UsageRow};
+use setstone_types::limits;
 
 use super::limit;
 use crate::Global;

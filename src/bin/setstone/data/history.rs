@@ -10,7 +10,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use setstone::client::{EventKind, KeyValue, Range, Refusal, Watch, Watched};
 use setstone::internal::embedded::cluster_calls::watch_now;
-use setstone_base::error::{Error, ErrorKind};
+use setstone::{Error, ErrorKind};
 use similar::TextDiff;
 
 use super::reader::Reader;

@@ -5,12 +5,12 @@ use std::io::Write;
 use clap::{ArgGroup, Args, Subcommand};
 use comfy_table::Table;
 use serde_json::{Map, Value, json};
+use setstone::Error;
 use setstone::client::Remote;
 use setstone::internal::embedded::cluster_calls::{list_limits, prefix_limits};
 use setstone::internal::settings::values;
-use setstone_base::error::Error;
-use setstone_base::proto::sharing::{Limit, LimitsResponse, RemoveLimitRequest, SetLimitRequest};
 use setstone_client::internal;
+use setstone_proto::sharing::{Limit, LimitsResponse, RemoveLimitRequest, SetLimitRequest};
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use setstone::client::{Range, Refusal, prefix_end};
-use setstone_base::error::{Error, ErrorKind};
+use setstone::{Error, ErrorKind};
 
 use crate::exit::{Exit, Failure};
 use crate::printing::output::counted;

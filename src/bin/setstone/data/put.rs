@@ -6,8 +6,8 @@ use bytes::Bytes;
 use clap::Args;
 use serde_json::json;
 use setstone::client::{Answer, Client, KeyValue};
-use setstone_base::limits::REQUEST_BYTES_MAX;
 use setstone_mvcc::command::Put;
+use setstone_types::limits::REQUEST_BYTES_MAX;
 
 use super::lease;
 use crate::Global;
@@ -107,7 +107,7 @@ impl Arguments {
         if !self.hex {
             return Ok(value.into());
         }
-        setstone_base::text::decode(&value)
+        setstone_env::text::decode(&value)
             .ok()
             .and_then(|digits| from_hex(digits.trim_ascii()))
             .map(Bytes::from)

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use futures::stream::{self, StreamExt as _};
 use setstone::client::{Answer, Client as _, Consistency, Range, RangeResult, Refusal, Remote};
-use setstone_base::error::{Error, ErrorKind};
+use setstone::{Error, ErrorKind};
 use setstone_client::internal::pages::{Pages, Remaining, bytes};
 use tokio::time::{Instant, sleep};
 
 use crate::Global;
 use crate::exit::Failure;
-use setstone_base::limits;
 use setstone_mvcc as mvcc;
+use setstone_types::limits;
 
 /// A client that changes to serializable reads when a standby refuses the others.
 #[derive(Clone)]

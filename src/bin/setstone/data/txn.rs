@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use clap::Args;
 use serde_json::{Value, json};
 use setstone::client::{Answer, Client};
-use setstone_base::limits::REQUEST_BYTES_MAX;
 use setstone_mvcc::command::{OperationResult, TxnResult};
+use setstone_types::limits::REQUEST_BYTES_MAX;
 
 use super::{del, get, txn_script};
 use crate::Global;
@@ -99,7 +99,7 @@ fn read(input: &mut dyn Read, name: impl Display) -> Result<String, Failure> {
             "the transaction is too large; a request has at most {REQUEST_BYTES_MAX} bytes"
         )));
     }
-    setstone_base::text::decode(&script).map_err(|error| Failure::usage(format!("{name}: {error}")))
+    setstone_env::text::decode(&script).map_err(|error| Failure::usage(format!("{name}: {error}")))
 }
 
 pub(crate) fn print(

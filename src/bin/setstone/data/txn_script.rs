@@ -17,8 +17,8 @@
 
 use bytes::Bytes;
 use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use setstone_base::limits::TXN_OPERATIONS_MAX;
 use setstone_mvcc::command::{Compare, CompareResult, Operand, Txn, TxnOp};
+use setstone_types::limits::TXN_OPERATIONS_MAX;
 
 use super::{del, get, put};
 use crate::inputs::keys::Keys;

@@ -8,9 +8,9 @@ use std::task::{Context, Poll};
 use clap::Args;
 use futures::{Stream, StreamExt};
 use serde_json::{Value, json};
+use setstone::Error;
 use setstone::client::{EventKind, KeyValue, Remote, Watch, WatchEvent, Watched, Watcher};
 use setstone::internal::embedded::cluster_calls::watch_now;
-use setstone_base::error::Error;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

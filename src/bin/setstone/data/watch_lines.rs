@@ -81,7 +81,7 @@ pub(crate) async fn run(global: &Global, out: &mut dyn Write) -> Result<Exit, Fa
 }
 
 fn report(text: &str) {
-    eprintln!("setstone: {}", setstone_base::error::shortened(text));
+    eprintln!("setstone: {}", setstone::internal::error::shortened(text));
 }
 
 /// Parses a line. Returns `None` if it is empty.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use clap::{Args, Subcommand};
 use serde_json::{Map, Value, json};
+use setstone::internal::identity::{DiskIdentity, DiskState, IdentityFile};
 use setstone::internal::node::data_dir::{self, scratch};
 use setstone::internal::raft::machine::{Machine, MachineError, content_check};
-use setstone_base::env::Files;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::tasks::Threads;
-use setstone_base::identity::{DiskIdentity, DiskState, IdentityFile};
+use setstone_env::Files;
+use setstone_env::real_files::RealFiles;
+use setstone_env::tasks::Threads;
 use setstone_storage::check::{self, Report};
 use setstone_storage::engine::{EngineError, offline, state};
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use setstone_base::identity::{ClusterId, NodeId};
 use setstone_storage::engine::Batch;
 use setstone_storage::engine::state::EngineKind;
+use setstone_types::identity::{ClusterId, NodeId};
 
 use super::*;
 

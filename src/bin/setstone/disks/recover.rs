@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use serde_json::json;
+use setstone::internal::identity::{ClusterId, Request};
 use setstone::internal::node::data_dir;
-use setstone_base::identity::{ClusterId, Request};
 
 use crate::Global;
 use crate::exit::{Exit, Failure};
@@ -138,8 +138,10 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use std::sync::Arc;
 
-    use setstone_base::env::real_files::RealFiles;
-    use setstone_base::identity::{DiskIdentity, DiskState, IdentityFile, NodeId, REQUEST_FILE, Recovery};
+    use setstone::internal::identity::{
+        DiskIdentity, DiskState, IdentityFile, NodeId, REQUEST_FILE, Recovery,
+    };
+    use setstone_env::real_files::RealFiles;
 
     use super::*;
 

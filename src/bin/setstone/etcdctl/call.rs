@@ -88,7 +88,7 @@ impl Call {
         let hidden = if self.may_quote_secret(error) {
             STRAY_SECRET.to_owned()
         } else {
-            setstone_base::error::without_passwords(&text)
+            setstone::internal::error::without_passwords(&text)
         };
         // If this fails, the reader has left.
         let _ = match (hidden == text, error.use_stderr()) {

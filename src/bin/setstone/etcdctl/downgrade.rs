@@ -3,8 +3,8 @@
 use std::io::Write;
 
 use clap::{Args, Subcommand};
-use setstone_base::proto::etcdserverpb::downgrade_request::DowngradeAction;
 use setstone_client::internal;
+use setstone_proto::etcdserverpb::downgrade_request::DowngradeAction;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

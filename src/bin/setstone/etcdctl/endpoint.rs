@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use futures::future::join_all;
+use setstone::Error;
 use setstone::client::{
     Answer, Client, Connection, Consistency, Endpoint, EndpointError, Range, Remote, Status, StoreHash,
 };
-use setstone_base::error::Error;
 
 use crate::cluster::status::report_different_clusters;
 use crate::exit::{Exit, Failure};

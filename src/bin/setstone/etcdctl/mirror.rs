@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use setstone::Error;
 use setstone::client::{
     Client, Consistency, DeleteRange, EventKind, Options, Put, Range, Remote, Txn, TxnOp, Watch, WatchEvent,
     Watched, prefix_end,
 };
 use setstone::internal::embedded::cluster_calls::watch_now;
-use setstone_base::error::Error;
-use setstone_base::limits::{REQUEST_BYTES, TXN_OPERATIONS};
+use setstone_types::limits::{REQUEST_BYTES, TXN_OPERATIONS};
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

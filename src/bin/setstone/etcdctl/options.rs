@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::BoolishValueParser;
 use setstone::config::duration;
-use setstone_base::env::real_names::Dns;
+use setstone_env::real_names::Dns;
 
 use crate::exit::{Exit, Failure};
 use crate::inputs::services;

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rustix::termios::{LocalModes, OptionalActions, Termios, tcgetattr, tcsetattr};
 use setstone::client::Credentials;
-use setstone_base::env::real_files::shown_password_path;
+use setstone_env::real_files::shown_password_path;
 
 use crate::exit::Failure;
 
@@ -44,7 +44,7 @@ pub(crate) fn read_password(path: &Path) -> Result<String, Failure> {
     let text = super::settings::read_file(path).map_err(|error| {
         Failure::usage(format!("--password-file: {}: {error}", shown_password_path(path)))
     })?;
-    Ok(setstone_base::text::password(&text).to_owned())
+    Ok(setstone_env::text::password(&text).to_owned())
 }
 
 /// Reads a password for a user. On a terminal, asks for it twice.
@@ -79,7 +79,7 @@ pub(super) fn prompt_password(prompt: &str) -> Result<String, Failure> {
     if line.is_empty() {
         return Err(Failure::usage("standard input ended before the password; type it, or use --password"));
     }
-    Ok(setstone_base::text::password(&line).to_owned())
+    Ok(setstone_env::text::password(&line).to_owned())
 }
 
 /// Hides input on the terminal until it is dropped.

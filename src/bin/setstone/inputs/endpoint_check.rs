@@ -9,9 +9,9 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use setstone::client::{Connection, Endpoint, Options};
-use setstone_base::limits;
-use setstone_base::proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
 use setstone_client::internal;
+use setstone_proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
+use setstone_types::limits;
 
 use crate::printing::text;
 

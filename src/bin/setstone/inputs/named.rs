@@ -2,10 +2,10 @@
 
 use clap::Args;
 use setstone::client::{Consistency, MemberInfo, Remote};
-use setstone_base::identity::{NodeId, is_name_of};
-use setstone_base::proto::status::{MemberRequest, MemberResponse};
-use setstone_base::status::{ListedMember, MemberStatus};
+use setstone::internal::status::{ListedMember, MemberStatus};
 use setstone_client::internal;
+use setstone_proto::status::{MemberRequest, MemberResponse};
+use setstone_types::identity::{NodeId, is_name_of};
 
 use crate::exit::Failure;
 use crate::printing::{output, text};

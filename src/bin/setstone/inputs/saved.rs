@@ -6,8 +6,8 @@ use clap::Args;
 use setstone_backups::folder::names::time;
 use setstone_backups::folder::{self, At, FetchError, Only, Saved, Wanted};
 use setstone_backups::place::{Place, Places, Spool};
-use setstone_base::env::Clock as _;
-use setstone_base::env::clock::SystemClock;
+use setstone_env::Clock as _;
+use setstone_env::clock::SystemClock;
 
 use crate::exit::{Exit, Failure};
 use crate::printing::progress::Working;

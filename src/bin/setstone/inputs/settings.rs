@@ -8,8 +8,8 @@ use clap::builder::ArgAction;
 use clap::{Arg, ArgMatches, Command, FromArgMatches};
 use setstone::internal::settings::variables::of_variable;
 use setstone::internal::settings::{self, GROUPS, Given, Setting};
-use setstone_base::env::real_files;
-use setstone_base::limits;
+use setstone_env::real_files;
+use setstone_types::limits;
 
 use crate::manual::help::first_sentence;
 
@@ -80,7 +80,7 @@ impl FromArgMatches for Flags {
 
 /// Reads a file of settings, which may be a pipe.
 pub(crate) fn read_file(path: &Path) -> std::io::Result<String> {
-    setstone_base::text::decode(&real_files::read_input(path, limits::SETTINGS_FILE_BYTES)?)
+    setstone_env::text::decode(&real_files::read_input(path, limits::SETTINGS_FILE_BYTES)?)
 }
 
 /// Describes an error in TOML by its position. The parser's own text repeats the line, which may be long or secret.

@@ -2,7 +2,7 @@
 
 use std::str::Chars;
 
-use setstone_base::limits::SCRIPT_WORDS;
+use setstone_types::limits::SCRIPT_WORDS;
 
 /// The rules for quotes. In both, double quotes allow escapes, and single quotes do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

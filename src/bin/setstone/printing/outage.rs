@@ -4,8 +4,8 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use setstone::client::Refusal;
-use setstone_base::error::Reason;
-use setstone_base::error::{Error, shortened};
+use setstone::internal::error::Reason;
+use setstone::internal::error::{Error, shortened};
 
 use super::text;
 use crate::advice;

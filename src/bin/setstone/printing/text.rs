@@ -8,10 +8,10 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use bytes::Bytes;
 use serde::ser::SerializeMap;
 use serde_json::{Map, Value};
-use setstone_base::text::Lines;
+use setstone_env::text::Lines;
 
 use crate::exit::Failure;
-pub(crate) use setstone_base::json::{is_printable_ascii, is_unprintable, write_json};
+pub(crate) use setstone::internal::json::{is_printable_ascii, is_unprintable, write_json};
 
 /// Format of keys and values in arguments and output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -368,7 +368,7 @@ fn tls_is_named_as_etcds() {
     assert!(tls.tls.demands_certificates && !tls.any_name);
     assert!(refusal(&["--auto-tls", "--client-cert-auth"], &[]).contains("which CAs are trusted"));
     let auto = config(&["--auto-tls", "--peer-auto-tls"], &[]);
-    let validity = setstone_base::limits::SELF_SIGNED_VALIDITY;
+    let validity = setstone_types::limits::SELF_SIGNED_VALIDITY;
     assert_eq!(auto.client_tls.unwrap().identity, Identity::SelfSigned { validity });
     assert_eq!(auto.peer_tls.unwrap().tls.identity, Identity::SelfSigned { validity });
 }

@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Condvar, Mutex};
-use setstone_base::env::log_filter::LOST_LINES;
-use setstone_base::limits;
+use setstone_env::log_filter::LOST_LINES;
+use setstone_types::limits;
 
 const THREAD: &str = "log-output";
 

@@ -12,14 +12,14 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use sd_notify::NotifyState;
 use setstone::Node;
 use setstone::config::{Cluster, Config, Data};
+use setstone::internal::error::{Error, StartError};
+use setstone::internal::identity::{DiskState, IdentityFile};
 use setstone::internal::raft::HANDLED_ERRORS;
 use setstone::internal::settings::{self, Process, Resolved, values, variables};
-use setstone_base::env::log_filter::LogFilter;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::error::{Error, StartError};
-use setstone_base::identity::{DiskState, IdentityFile};
-use setstone_base::limits;
+use setstone_env::log_filter::LogFilter;
+use setstone_env::real_files::RealFiles;
 use setstone_storage::etcd_files;
+use setstone_types::limits;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing_subscriber::filter::Targets;
@@ -117,7 +117,7 @@ pub(super) const PREFIXES: [&str; 4] = ["SETSTONE_", "ETCD_", "AWS_SSE_", "AWS_S
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
     let variables = text_variables(&PREFIXES, std::env::vars_os())?;
-    let resolv_conf = setstone_base::env::real_names::resolv_conf().unwrap_or_default();
+    let resolv_conf = setstone_env::real_names::resolv_conf().unwrap_or_default();
     let inputs = Inputs {
         variables: &|name| std::env::var(name).ok(),
         read: &crate::inputs::settings::read_file,
@@ -132,7 +132,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Exit, Failure> {
 
 fn warn(warnings: &[String]) {
     for text in warnings {
-        tracing::warn!("{}", setstone_base::error::without_passwords(text));
+        tracing::warn!("{}", setstone::internal::error::without_passwords(text));
     }
 }
 
@@ -144,7 +144,7 @@ pub(crate) fn etcd(settings: Resolved) -> Result<Exit, Failure> {
 
 fn run_in_runtime(member: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
     raise_file_limit();
-    let runtime = setstone_base::env::workers::runtime(setstone_base::env::workers::half_of_cores())?;
+    let runtime = setstone_env::workers::runtime(setstone_env::workers::half_of_cores())?;
     let result = runtime.block_on(member);
     // What still runs has no more work to do.
     runtime.shutdown_timeout(Duration::from_secs(1));
@@ -157,7 +157,7 @@ fn run_in_runtime(member: impl Future<Output = Result<Exit, Failure>>) -> Result
 /// that use `select`, which cannot handle higher file descriptors.
 pub(crate) fn raise_file_limit() {
     let mut limit = getrlimit(Resource::Nofile);
-    limit.current = setstone_base::env::process::highest_file_limit(limit);
+    limit.current = setstone_env::process::highest_file_limit(limit);
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::warn!(%error, "cannot raise the limit on open files");
     }

@@ -16,7 +16,7 @@ use setstone::internal::standby::actions::{Actions, Done};
 use setstone::internal::standby::etcd::cut_over::CutOver;
 use setstone::internal::standby::request::Request;
 use setstone::internal::standby::sides::source_cluster::SourceCluster;
-use setstone_base::limits;
+use setstone_types::limits;
 
 use self::session::Login;
 use self::terminal::Terminal;

@@ -13,9 +13,9 @@ use setstone::internal::standby::sides::progress::Progress;
 use setstone::internal::standby::sides::source_cluster::SourceCluster;
 use setstone::internal::standby::sides::target::Target;
 use setstone_backups::place::Spool;
-use setstone_base::env::clock::SystemClock;
-use setstone_base::env::random::SystemRandom;
-use setstone_base::env::tasks::Threads;
+use setstone_env::clock::SystemClock;
+use setstone_env::random::SystemRandom;
+use setstone_env::tasks::Threads;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::exit::{Exit, Failure};

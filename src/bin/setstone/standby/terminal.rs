@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use serde_json::{Value, json};
+use setstone::Error;
 use setstone::internal::standby::sides::progress::Observer;
-use setstone_base::error::Error;
 
 use crate::advice;
 use crate::printing::output;

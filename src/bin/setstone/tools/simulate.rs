@@ -9,9 +9,9 @@ use std::sync::mpsc;
 use clap::Args;
 use setstone::simulation::scenarios::{self, Flaw, Scenario};
 use setstone::simulation::{self, Changes, Options, Report, planting};
-use setstone_base::env::simulated::Bug;
-use setstone_base::env::simulated::variation::Cure;
-use setstone_base::limits::Threshold;
+use setstone_env::simulated::Bug;
+use setstone_env::simulated::variation::Cure;
+use setstone_types::limits::Threshold;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 

@@ -6,7 +6,7 @@
 use std::io::{self, BufReader, Read};
 
 use serde::Deserialize;
-use setstone_base::text;
+use setstone_env::text;
 
 use crate::printing::text::from_hex;
 

@@ -3,8 +3,8 @@
 use std::io;
 
 use setstone_backups::place::Spool;
-use setstone_base::env::files::File;
-use setstone_base::sha256::Sha256;
+use setstone_env::files::File;
+use setstone_storage::sha256::Sha256;
 
 use super::parser::Pair;
 use crate::printing::text::Encoding;

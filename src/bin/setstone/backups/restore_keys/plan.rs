@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use setstone::client::{Put, Refusal};
-use setstone_base::error::Reason;
-use setstone_base::error::{Error, ErrorKind};
-use setstone_base::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
+use setstone::internal::error::Reason;
+use setstone::{Error, ErrorKind};
+use setstone_types::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
 
 /// Upper estimate of what a transaction needs for one key beside the key and the value, in bytes: the tags and
 /// lengths of a condition and a put, and the lease.

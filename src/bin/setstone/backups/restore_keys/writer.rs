@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use setstone::client::txn::{created, get};
 use setstone::client::{self, Client, Consistency, Range, Refusal, Txn};
-use setstone_base::error::{Error, ErrorKind};
-use setstone_base::limits::RESTORE_KEYS_READS;
+use setstone::{Error, ErrorKind};
+use setstone_types::limits::RESTORE_KEYS_READS;
 
 use super::Wish;
 use super::plan::{BatchLimits, Outcome, Present, Saved};

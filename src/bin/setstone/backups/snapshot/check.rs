@@ -9,9 +9,9 @@ use setstone::config::duration;
 use setstone_backups::folder::Saved;
 use setstone_backups::folder::names::time;
 use setstone_backups::place::{Place, Places};
-use setstone_base::env::Clock as _;
-use setstone_base::env::clock::SystemClock;
-use setstone_base::limits;
+use setstone_env::Clock as _;
+use setstone_env::clock::SystemClock;
+use setstone_types::limits;
 
 use super::exported;
 use crate::Global;

@@ -1,11 +1,11 @@
 //! Whether a member is known to have the newest writes, before `snapshot save` replaces a backup with its state.
 
+use setstone::Error;
 use setstone::client::{Client as _, Connection};
 use setstone::internal::problems::Code;
-use setstone_base::error::Error;
-use setstone_base::proto::status::{MemberRequest, MemberResponse};
-use setstone_base::status::MemberStatus;
+use setstone::internal::status::MemberStatus;
 use setstone_client::internal;
+use setstone_proto::status::{MemberRequest, MemberResponse};
 
 use crate::printing::text;
 

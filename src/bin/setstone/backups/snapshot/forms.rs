@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use setstone_backups::folder::names::PieceName;
 use setstone_backups::folder::{Catalog, Folder};
 use setstone_backups::place::{PlaceError, Remedy};
-use setstone_base::limits;
+use setstone_types::limits;
 
 /// How an upload is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

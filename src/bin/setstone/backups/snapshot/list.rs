@@ -7,8 +7,8 @@ use serde_json::json;
 use setstone_backups::folder::{self, Catalog, Folder, Lineage, Only, RestorableRange};
 use setstone_backups::place::name::Name;
 use setstone_backups::place::{Found, Place, Places};
-use setstone_base::env::Clock as _;
-use setstone_base::env::clock::SystemClock;
+use setstone_env::Clock as _;
+use setstone_env::clock::SystemClock;
 
 use super::forms::{Changes, Forms};
 use crate::Global;

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Instant;
 
 use serde_json::{Map, Value, json};
+use setstone::Error;
 use setstone::internal::node::data_dir::{self, Reading};
 use setstone::internal::raft::backup_offline::{Loss, Saved};
 use setstone_backups::place::{Place, Places};
-use setstone_base::error::Error;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};

@@ -8,9 +8,9 @@ use bytes::Bytes;
 use futures::future::join_all;
 use serde_json::{Map, Value, json};
 use setstone::client::Connection;
-use setstone_base::limits;
-use setstone_base::proto::sharing::{LoadRequest, LoadResponse, LoadRow, load_request};
 use setstone_client::internal;
+use setstone_proto::sharing::{LoadRequest, LoadResponse, LoadRow, load_request};
+use setstone_types::limits;
 
 use crate::advice;
 use crate::exit::{Exit, Failure};

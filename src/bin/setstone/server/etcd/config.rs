@@ -10,7 +10,7 @@ use setstone::config::{
 use setstone::internal::settings::GRACE_PERIOD;
 use setstone::internal::settings::variables::of_variable;
 use setstone::internal::settings::{self, Draft, Given, InEtcd, Resolved, Setting};
-use setstone_base::limits;
+use setstone_types::limits;
 
 use super::founders::ip;
 use super::options::Options;

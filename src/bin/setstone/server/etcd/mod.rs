@@ -39,10 +39,10 @@ use parse::{Invocation, Values};
 use setstone::internal::node::ETCD_VERSION;
 use setstone::internal::settings::variables::{self, Runner};
 use setstone::internal::settings::{Surroundings, protection};
-use setstone_base::env::names::Lookup;
-use setstone_base::env::real_files::RealFiles;
-use setstone_base::env::real_names::Dns;
-use setstone_base::env::system_names::SystemNames;
+use setstone_env::names::Lookup;
+use setstone_env::real_files::RealFiles;
+use setstone_env::real_names::Dns;
+use setstone_env::system_names::SystemNames;
 use setstone_storage::directory::{Contents, contents};
 
 use super::serve;
@@ -175,7 +175,7 @@ fn all_values(values: Values) -> Result<(Values, Vec<String>), Failure> {
             .map_err(|error| Failure::new(Exit::Failed, error.to_string()))?;
         return Ok((values, Vec::new()));
     }
-    let shown = setstone_base::env::real_files::shown_key_path(path.as_ref());
+    let shown = setstone_env::real_files::shown_key_path(path.as_ref());
     let wrong = |error: String| Failure::new(Exit::Failed, format!("{shown}: {error}"));
     let text = crate::inputs::settings::read_file(path.as_ref()).map_err(|error| wrong(error.to_string()))?;
     let file::File { values, unknown, former_data_dir } =

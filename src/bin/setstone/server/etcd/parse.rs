@@ -118,7 +118,7 @@ impl Values {
     pub fn data_dir(&self) -> String {
         match self.text("data-dir") {
             "" => format!("{}.etcd", self.text("name")),
-            path => setstone_base::env::real_files::in_home(path),
+            path => setstone_env::real_files::in_home(path),
         }
     }
 

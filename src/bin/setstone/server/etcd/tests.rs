@@ -451,7 +451,7 @@ fn the_version_is_told_in_etcds_lines() {
     {
         assert!(line.starts_with(begin), "{version}");
     }
-    assert_eq!(lines[5..], [format!("Setstone Levels: 1 to {}", setstone_base::identity::Level::NEWEST.0)]);
+    assert_eq!(lines[5..], [format!("Setstone Levels: 1 to {}", setstone_types::identity::Level::NEWEST.0)]);
 }
 
 const SECURE_CLIENTS: [&str; 2] =

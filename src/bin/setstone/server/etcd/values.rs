@@ -118,7 +118,7 @@ pub(super) fn urls(text: &str) -> Result<Vec<Url>, String> {
 
 /// Fails if a list of URLs has a password. Call it before the list is split, because the password may have a comma.
 pub(super) fn refuse_passwords(text: &str) -> Result<(), String> {
-    match setstone_base::error::urls_without_passwords(text) {
+    match setstone::internal::error::urls_without_passwords(text) {
         hidden if hidden != text && text.contains("http") => {
             Err(format!("URL must not contain a password: {hidden}"))
         }

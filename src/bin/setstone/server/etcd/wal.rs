@@ -11,8 +11,8 @@ use bytes::Bytes;
 use prost::Message;
 use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
-use setstone_base::limits;
 use setstone_storage::etcd_files::MARKER;
+use setstone_types::limits;
 
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use serde_json::{Deserializer, Map, Value};
-use setstone_base::json::write_json;
+use setstone::internal::json::write_json;
 
 use crate::backups::import::stage;
 use crate::printing::text::Encoding;

@@ -19,12 +19,12 @@ use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use setstone_base::identity::Ordinal;
-use setstone_base::limits::PLAYGROUND_PODS;
 use setstone_playground::naming::ZONES;
 use setstone_playground::{
     ApiMode, DnsMode, PodManagement, PodStatus, Request, Response, Status, WhenScaled, control,
 };
+use setstone_types::identity::Ordinal;
+use setstone_types::limits::PLAYGROUND_PODS;
 
 use crate::printing::screen;
 

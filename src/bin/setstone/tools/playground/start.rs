@@ -2,8 +2,8 @@
 
 use std::io::{self, IsTerminal};
 
-use setstone_base::limits::PLAYGROUND_PODS;
 use setstone_playground::{Options, Playground, PodManagement, Status, run_directory};
+use setstone_types::limits::PLAYGROUND_PODS;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::view::View;

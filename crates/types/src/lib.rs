@@ -1,0 +1,18 @@
+//! The values and limits that clients and members share. It is pure, and it is not a public API: programs use the
+//! packages `setstone` and `setstone-client`, which export some of these types. `ARCHITECTURE.md` has the map.
+//!
+//! * `hash`, `random`: small hash functions; the source from which ids are drawn
+//! * `identity`: ids, levels and memberships
+//! * `limits`: the limits with their reasons, and the thresholds
+//! * `mvcc`: requests, results and refusals, the checks of their form, and the transactions of queues
+
+// Tests set up the world that they test in.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
+pub mod hash;
+#[allow(missing_docs)]
+pub mod identity;
+#[allow(missing_docs)]
+pub mod limits;
+pub mod mvcc;
+pub mod random;
