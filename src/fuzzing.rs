@@ -22,7 +22,7 @@ use crate::api::wire::convert;
 use crate::backups;
 use crate::env::Files as _;
 use crate::env::files::Open;
-use crate::env::simulated_files::SimulatedFiles;
+use crate::env::memory_files::MemoryFiles;
 use crate::identity::IdentityFile;
 use crate::mvcc::command::{Command, Compact, Request};
 use crate::proto::content::item;
@@ -51,9 +51,9 @@ pub const TARGETS: &[Target] = &[
     ("folder", folder::objects),
 ];
 
-/// Returns a simulated volume that holds one file.
-fn volume(directory: &str, name: &str, bytes: &[u8]) -> SimulatedFiles {
-    let files = SimulatedFiles::new(0);
+/// Returns a volume in memory that holds one file.
+fn volume(directory: &str, name: &str, bytes: &[u8]) -> MemoryFiles {
+    let files = MemoryFiles::default();
     let directory = Path::new(directory);
     let written = files
         .create_dir_all(directory)

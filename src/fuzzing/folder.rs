@@ -27,7 +27,7 @@ use crate::backups::place::name::Name;
 use crate::backups::place::{Places, Spool};
 use crate::backups::{BackupError, etcd};
 use crate::env::files::{File, Open};
-use crate::env::simulated_files::SimulatedFiles;
+use crate::env::memory_files::MemoryFiles;
 use crate::env::tasks::Work;
 use crate::env::{Files as _, Tasks};
 use crate::mvcc::Revision;
@@ -56,7 +56,7 @@ impl Tasks for Inline {
 
 /// What an input describes.
 struct Input {
-    files: SimulatedFiles,
+    files: MemoryFiles,
     wanted: Wanted,
     /// The pieces that were given as fields, with those fields.
     pieces: Vec<(PieceName, Vec<u8>)>,
@@ -143,7 +143,7 @@ fn read_revisions(saved: &Saved) -> Result<(Head, Vec<i64>), BackupError> {
 
 impl Input {
     fn new(mut bytes: &[u8]) -> Self {
-        let files = SimulatedFiles::new(0);
+        let files = MemoryFiles::default();
         let mut input = Self { files, wanted: Wanted::default(), pieces: Vec::new(), has_raw_backup: false };
         let mut subfolder = String::new();
         while !bytes.is_empty() {

@@ -7,23 +7,22 @@ use super::api_server::ApiServer;
 use crate::config::{Cluster, Config, Data, SizeFrom};
 use crate::env::clock::SystemClock;
 use crate::env::kubernetes::Kubernetes;
+use crate::env::memory_files::MemoryFiles;
 use crate::env::random::SystemRandom;
 use crate::env::real_files::RealFiles;
 use crate::env::real_names::{Dns, DnsSetupError};
-use crate::env::simulated_files::SimulatedFiles;
 use crate::env::system_names::SystemNames;
 use crate::env::tasks::Threads;
 use crate::env::tcp::Tcp;
 use crate::env::unsynced_files::UnsyncedFiles;
-use crate::env::{Env, Files, Names, Random, mounts};
+use crate::env::{Env, Files, Names, mounts};
 use crate::error::Error;
 
 /// Returns the environment for this configuration. A node that keeps its data in memory gets a file system in
 /// memory.
 pub(crate) fn real(config: &Config) -> Result<Env, Error> {
-    let random = SystemRandom;
     let files: Arc<dyn Files> = match config.data {
-        Data::Memory => Arc::new(SimulatedFiles::new(random.next_u64())),
+        Data::Memory => Arc::new(MemoryFiles::default()),
         Data::Directory(_) if config.tuning.fsync => Arc::new(RealFiles),
         Data::Directory(_) => {
             tracing::warn!("writes are not synced to the disk: a power failure loses acknowledged writes");
@@ -41,7 +40,7 @@ pub(crate) fn real(config: &Config) -> Result<Env, Error> {
     };
     Ok(Env {
         clock: Arc::new(SystemClock),
-        random: Arc::new(random),
+        random: Arc::new(SystemRandom),
         files,
         network: Arc::new(Tcp { source: source(config) }),
         names,

@@ -6,7 +6,7 @@
 //!
 //! * `clock`: wall-clock time, for display
 //! * `random`: random numbers
-//! * `files`: the file system; `real_files`, `unsynced_files` and `simulated_files` implement it
+//! * `files`: the file system; `real_files`, `unsynced_files`, `memory_files` and `simulated_files` implement it
 //! * `inputs`: files and pipes that the user names; `text`: the one reader of text files
 //! * `network`: sockets; `tcp`, `unix_sockets`: those of the operating system
 //! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files; `late_answers`
@@ -42,6 +42,8 @@ mod late_answers;
 pub mod log_file;
 #[cfg(feature = "system")]
 pub mod log_filter;
+#[cfg(feature = "system")]
+pub mod memory_files;
 #[cfg(feature = "system")]
 pub mod mounts;
 #[cfg(feature = "system")]

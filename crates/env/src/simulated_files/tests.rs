@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::memory_files::MemoryFiles;
 use crate::real_files::RealFiles;
 
 fn content(files: &SimulatedFiles, path: &str) -> Option<Vec<u8>> {
@@ -168,12 +169,13 @@ fn directories_are_made_moved_and_removed() {
 
 /// What does not concern crashes is the same as on the real file system.
 #[test]
-fn both_file_systems_answer_alike() {
+fn all_file_systems_answer_alike() {
     let temporary = tempfile::tempdir().unwrap();
     answers_as_files_do(&RealFiles, temporary.path());
-    let simulated = SimulatedFiles::new(1);
-    simulated.create_dir_all(Path::new("/tmp/x")).unwrap();
-    answers_as_files_do(&simulated, Path::new("/tmp/x"));
+    for files in [&SimulatedFiles::new(1) as &dyn Files, &MemoryFiles::default()] {
+        files.create_dir_all(Path::new("/tmp/x")).unwrap();
+        answers_as_files_do(files, Path::new("/tmp/x"));
+    }
 }
 
 fn answers_as_files_do(files: &dyn Files, root: &Path) {
@@ -215,7 +217,13 @@ fn answers_as_files_do(files: &dyn Files, root: &Path) {
     open("d/e/f", Open::Write).unwrap().write_at(b"both", 0).unwrap();
     assert_eq!(open("d/second", Open::Read).unwrap().length().unwrap(), 4, "it is the same file");
     open("d/second", Open::Write).unwrap().set_length(1).unwrap();
+    assert!(files.is_linked(&root.join("d/e/f")).unwrap());
     files.remove_file(&root.join("d/second")).unwrap();
+    assert!(!files.is_linked(&root.join("d/e/f")).unwrap());
+    files.rename(&root.join("d"), &root.join("moved")).unwrap();
+    assert_eq!(files.list(&root.join("moved/e")).unwrap(), ["f"], "a directory moves with its files");
+    assert!(!files.exists(&root.join("d/e/f")).unwrap());
+    files.rename(&root.join("moved"), &root.join("d")).unwrap();
     open("z", Open::Create).unwrap();
     assert_eq!(files.list(root).unwrap(), ["d", "z"]);
     assert_eq!(kind(files.list(&root.join("no")).map(drop)), io::ErrorKind::NotFound);
