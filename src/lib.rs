@@ -80,17 +80,15 @@ mod traces;
 mod transport;
 mod uploads;
 mod watch;
-#[cfg(any(test, feature = "simulation"))]
-mod world;
 
 // The parts in `crates` have the same kind of path as those in `src`.
 use setstone_backups as backups;
 use setstone_mvcc::{self as mvcc, compression};
-#[cfg(feature = "simulation")]
-use setstone_playground as playground;
 use setstone_proto as proto;
 use setstone_storage::{self as storage, sha256};
 use setstone_types::limits;
+#[cfg(test)]
+use setstone_world as world;
 
 pub use self::api::{Clause, Report};
 #[doc(inline)]

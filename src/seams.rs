@@ -1,4 +1,5 @@
-//! The one place where a build with the simulator differs from the product. No other product file names the simulator.
+//! The one place where a member with the feature `simulation` runs other code than the product, beside the probes of
+//! `env::observer`.
 //!
 //! `consensus` has the runtime and the storages that openraft is started with. The simulator wraps both storages to watch
 //! them and to plant bugs.

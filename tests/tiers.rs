@@ -10,9 +10,9 @@ const BUILDS: [(&str, &str); 8] = [
     ("tests/clients/", "--manifest-path tests/clients/Cargo.toml"),
     ("src/simulation/", "--features simulation"),
     ("src/fuzzing", "--features simulation"),
-    ("tests/simulation/", "--features simulation --test simulation"),
+    ("simulator/tests/simulation/", "--manifest-path simulator/Cargo.toml --test simulation"),
     ("tests/membership_model/", "--features simulation"),
-    ("tests/sweeps", "--features simulation"),
+    ("simulator/", "--manifest-path simulator/Cargo.toml"),
     ("src/bin/setstone/tools/fuzzing/", "--features simulation"),
 ];
 
@@ -63,7 +63,9 @@ fn fault(attribute: &str, file: &str, scripts: &str) -> Option<String> {
 #[test]
 fn a_script_runs_every_ignored_test() {
     let scripts: String = files(&root().join(".ci")).iter().map(|path| read(path)).collect();
-    let sources = ["src", "crates", "examples", "tests"].map(|folder| files(&root().join(folder))).concat();
+    let sources = ["src", "crates", "examples", "simulator", "tests"]
+        .map(|folder| files(&root().join(folder)))
+        .concat();
     let mut found = 0;
     let mut faults = Vec::new();
     for path in sources.iter().filter(|path| path.extension().is_some_and(|extension| extension == "rs")) {
@@ -100,7 +102,7 @@ fn a_mark_counts_only_if_a_script_runs_its_whole_tier() {
         (r#" = "weekly large""#, "src/a.rs", false),
         (r#" = "weekly traces""#, "src/a.rs", false),
         (r#" = "slow""#, "tests/clients/tests/a.rs", false),
-        (r#" = "slow""#, "tests/simulation/a.rs", false),
+        (r#" = "slow""#, "simulator/tests/simulation/a.rs", false),
     ] {
         assert_eq!(fault(&format!("#[ignore{mark}]"), file, scripts).is_none(), is_run, "{mark} in {file}");
     }

@@ -54,6 +54,10 @@ pub struct Internal {
     pub seed_key_file: Option<PathBuf>,
     /// Access to the places of backups and of the seed, if a test replaces it.
     pub places: Option<crate::backups::place::Places>,
+    /// The engine of the small state, if a test replaces sled.
+    pub open_small: Option<crate::storage::engine::state::OpenSmall>,
+    /// Whether the member compares its clock with those of its peers.
+    pub compares_clocks: bool,
     /// The client addresses that have no TLS, although the others have.
     pub plain_clients: Vec<SocketAddr>,
     /// The same for Unix sockets.
@@ -118,6 +122,8 @@ impl Default for Internal {
             backup_key_file: None,
             seed_key_file: None,
             places: None,
+            open_small: None,
+            compares_clocks: true,
             plain_clients: Vec::new(),
             plain_sockets: Vec::new(),
             secure_admins: Vec::new(),

@@ -99,7 +99,7 @@ fn channels_by(names: Arc<dyn Names>, list: &[String]) -> (PeerChannels, Directo
     let env = Env {
         clock: Arc::new(Nobody),
         random: Arc::new(crate::env::random::SystemRandom),
-        files: Arc::new(crate::env::test_files::NoFiles),
+        files: Arc::new(setstone_fakes::no_files::NoFiles),
         network: Arc::new(Tcp::default()),
         names,
         tasks: Arc::new(crate::env::tasks::Threads),

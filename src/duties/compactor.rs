@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::progress::{Progress, between};
 use crate::config::AutoCompaction;
-use crate::env::simulated::{self, Seen};
+use crate::env::observer::{self, Seen};
 use crate::error::Error;
 use crate::limits;
 use crate::mvcc::command::{Command, Compact, Refusal, Request};
@@ -87,7 +87,7 @@ pub(super) async fn run(core: Arc<Core>, writes: Arc<Writes>, mode: AutoCompacti
             let due = periodic.due(&progress.timers(), compacted);
             let pause = periodic.interval().min(limits::AUTO_COMPACTION_CHECK);
             if let Some(to) = due.filter(|_| may_compact()) {
-                simulated::tell(|| Seen::Compacts { revision: to, kept: period.as_millis() as u64 });
+                observer::tell(|| Seen::Compacts { revision: to, kept: period.as_millis() as u64 });
                 let compacted = compact(&writes, to).await;
                 duty.ended(&compacted, pause);
                 if compacted.is_ok() {

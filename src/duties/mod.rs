@@ -32,7 +32,7 @@ pub(crate) use volume::Volume;
 use std::sync::Arc;
 
 use crate::config::{HistoryMemory, Maintenance, Tuning};
-use crate::env::{Clock, simulated};
+use crate::env::Clock;
 use crate::raft::Consensus;
 use crate::supervisor::Task;
 use crate::uploads::Uploading;
@@ -44,7 +44,7 @@ pub(crate) fn start(
     compact_near_quota: bool,
     history_memory: HistoryMemory,
     volume: Volume,
-    clock: Arc<dyn Clock>,
+    compared_clock: Option<Arc<dyn Clock>>,
     uploads: Option<Uploading>,
 ) {
     let Consensus { core, peers, .. } = consensus;
@@ -64,8 +64,7 @@ pub(crate) fn start(
     if maintenance.corrupt_check_at_start {
         core.spawn(Task::Job, corruption::at_start(consensus.into()));
     }
-    // Nobody reads the warning in a simulation, and further messages would change what each seed does.
-    if !simulated::is_running() {
+    if let Some(clock) = compared_clock {
         clocks::start(core, peers, clock);
     }
 }

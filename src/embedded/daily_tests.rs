@@ -327,7 +327,7 @@ async fn a_keyspace_answers_as_a_whole_store() {
     let (store, model) = (whole.keyspace("n/"), other.client());
     let mut state = 7_u64;
     let mut random = |below: usize| {
-        state = crate::env::simulated::mix(state);
+        state = setstone_types::hash::mix(state);
         state as usize % below
     };
     for _ in 0..600 {

@@ -19,13 +19,14 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use setstone_types::hash;
 use tokio::time::Instant;
 
 use super::protection;
 use super::seed::Seed;
 use crate::config::{Cluster, Config};
 use crate::env::Env;
-use crate::env::simulated::{self, Seen};
+use crate::env::observer::{self, Seen};
 use crate::error::Error;
 use crate::identity::{
     Boot, ClusterId, DiskIdentity, DiskState, IdentityFile, LastStop, Level, Lineage, NodeId, Ordinal,
@@ -132,11 +133,11 @@ impl LocalDisk {
             segment_bytes: config.tuning.log_segment_bytes,
             cache_bytes: config.tuning.log_cache_bytes,
         };
-        let engine = match config.data {
-            crate::config::Data::Memory => EngineKind::Memory,
-            crate::config::Data::Directory(_) => {
-                EngineKind::Disk { cache_bytes: config.tuning.engine_cache_bytes }
-            }
+        let cache_bytes = config.tuning.engine_cache_bytes;
+        let engine = match (&config.data, config.internal.open_small) {
+            (crate::config::Data::Memory, _) => EngineKind::Memory,
+            (_, None) => EngineKind::Disk { cache_bytes },
+            (_, Some(open_small)) => EngineKind::Custom { cache_bytes, open_small },
         };
         let boot = Boot { number: 0, random: env.random.next_u64() };
         let inner = Inner {
@@ -259,7 +260,7 @@ impl LocalDisk {
                     %reason,
                     "the disk is lost; it takes no part in the cluster, and nothing was deleted"
                 );
-                simulated::tell(|| Seen::Lost { node: identity.node_id.0 });
+                observer::tell(|| Seen::Lost { node: identity.node_id.0 });
                 let lost = identity.lost(reason);
                 identity_file.store(&lost).map_err(start_error)?;
                 let held = self.held_by_lost_disk();
@@ -301,10 +302,11 @@ impl LocalDisk {
         let vote =
             vote.map_or((0, 0, false), |vote| (vote.term, vote.node.unwrap_or_default(), vote.committed));
         let last = (inner.at_boot.last.term, inner.at_boot.last.index);
-        simulated::tell(|| Seen::Opened { node, vote, last });
-        simulated::tell(|| Seen::Kept { node, index: opened.snapshots.newest_index().unwrap_or(0) });
-        #[cfg(feature = "simulation")]
-        tell_entries(node, &opened.log);
+        observer::tell(|| Seen::Opened { node, vote, last });
+        observer::tell(|| Seen::Kept { node, index: opened.snapshots.newest_index().unwrap_or(0) });
+        if observer::is_active() {
+            tell_entries(node, &opened.log);
+        }
         inner.recovered = opened.recovered.clone();
         inner.opened = Some(Arc::new(opened));
     }
@@ -363,7 +365,7 @@ impl LocalDisk {
     pub(super) fn lose(&self, reason: &str) -> Result<(), Error> {
         let mut inner = self.inner.lock();
         let Some(lost) = inner.identity.as_ref().map(|identity| identity.lost(reason)) else { return Ok(()) };
-        simulated::tell(|| Seen::Lost { node: lost.node_id.0 });
+        observer::tell(|| Seen::Lost { node: lost.node_id.0 });
         self.identity_file.store(&lost).map_err(start_error)?;
         inner.identity = Some(lost);
         Ok(())
@@ -477,15 +479,14 @@ pub(super) async fn keep_level(disk: Arc<LocalDisk>, core: Arc<raft::Core>) {
     }
 }
 
-/// Reports the last entries on the disk to a simulation. The end of the log may come from a torn write.
-#[cfg(feature = "simulation")]
+/// Reports the last entries on the disk to the observer. The end of the log may come from a torn write.
 fn tell_entries(node: u64, log: &Log) {
     const LAST: u64 = 16;
     let Some((first, last)) = log.first_last() else { return };
     let first = first.max(last.saturating_sub(LAST));
     for entry in log.read(first..last + 1, usize::MAX).unwrap_or_default() {
         let id = (entry.id.term, entry.id.index);
-        simulated::tell(|| Seen::Logged { node, id, digest: simulated::digest(&entry.payload) });
+        observer::tell(|| Seen::Logged { node, id, digest: hash::digest(&entry.payload) });
     }
 }
 
@@ -549,7 +550,7 @@ impl Local for LocalDisk {
     }
 
     fn directory(&self) -> Option<PathBuf> {
-        let is_real = matches!(self.engine, EngineKind::Disk { .. });
+        let is_real = self.engine.has_files();
         std::path::absolute(self.directory.root()).ok().filter(|_| is_real)
     }
 

@@ -49,6 +49,10 @@ impl Tasks for Logged<Arc<dyn Tasks>> {
     fn blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.inner.blocking(job)
     }
+
+    fn has_threads(&self) -> bool {
+        self.inner.has_threads()
+    }
 }
 
 impl Work for Logged<Box<dyn Work>> {

@@ -44,6 +44,7 @@ use crate::uploads;
 use crate::watch::Hub;
 
 /// The task that starts consensus.
+#[allow(clippy::struct_excessive_bools)] // Each is a setting.
 pub(super) struct Runner {
     pub(super) disk: Arc<LocalDisk>,
     pub(super) gate: Gate,
@@ -55,6 +56,7 @@ pub(super) struct Runner {
     pub(super) tasks: Arc<dyn Tasks>,
     pub(super) tuning: Tuning,
     pub(super) keeping: Keeping,
+    pub(super) compares_clocks: bool,
     /// Whether a cluster that this member founds is a standby.
     pub(super) starts_as_standby: bool,
     pub(super) places: Places,
@@ -214,7 +216,7 @@ impl Runner {
             self.compact_near_quota,
             self.history_memory,
             volume,
-            self.clock.clone(),
+            self.compares_clocks.then(|| self.clock.clone()),
             uploads.clone(),
         );
         if let Some(uploads) = uploads {

@@ -14,7 +14,7 @@ use crate::backups::folder::{self, FetchError, Saved};
 use crate::backups::place::{Place, Places, Spool};
 use crate::backups::{self, Content};
 use crate::config::{Config, Seeding};
-use crate::env::{Env, run_blocking, simulated};
+use crate::env::{Env, run_blocking};
 use crate::identity::ClusterId;
 use crate::limits;
 use crate::membership::Objection;
@@ -25,7 +25,8 @@ use crate::mvcc::role::{NO_SOURCE, RoleChange};
 pub(super) fn places(config: &Config, env: &Env) -> Places {
     match &config.internal.places {
         Some(places) => places.clone(),
-        None if simulated::is_virtual() => Places::new(env.files.clone(), env.tasks.clone()),
+        // The real places start threads.
+        None if !env.tasks.has_threads() => Places::new(env.files.clone(), env.tasks.clone()),
         // The backups of a member without a disk are on the disk of this machine.
         None => Places::real(),
     }

@@ -195,6 +195,7 @@ impl Base {
             tuning: config.tuning.clone(),
             tasks: env.tasks.clone(),
             keeping: config.internal.keeping,
+            compares_clocks: config.internal.compares_clocks,
             starts_as_standby: config.internal.seeding.is_standby,
             places: health.places.clone(),
             uploads: Arc::default(),

@@ -31,7 +31,7 @@ use super::proposals::proposer::ReplyTo;
 use super::snapshot;
 use super::store::LeaseQuestion;
 use crate::discovery::Speaker;
-use crate::env::simulated::contacts;
+use crate::env::observer::contacts;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;

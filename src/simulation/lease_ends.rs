@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::env::simulated::{self, Seen, withheld};
+use crate::env::observer::{self, Seen, withheld};
 use crate::mvcc::State;
 use crate::mvcc::command::{Command, LogPosition, Request};
 use crate::mvcc::lease::{Granted, LeaseCommand};
@@ -18,7 +18,7 @@ pub(super) struct Before {
 impl Before {
     pub(super) fn of(state: &State) -> Self {
         let known = || state.leases().iter().map(|(id, lease)| (id, Some(lease.granted))).collect();
-        Self { leases: simulated::is_running().then(known), revision: state.revision() }
+        Self { leases: observer::is_active().then(known), revision: state.revision() }
     }
 
     /// Reports the leases that the entry has ended.
@@ -49,7 +49,7 @@ impl Before {
             for lease in ids {
                 if state.leases().get(lease).is_none() && leases.remove(&lease).is_some() {
                     let index = at.index;
-                    simulated::tell(|| Seen::LeaseEnded { lease, index, revision, moved, expired });
+                    observer::tell(|| Seen::LeaseEnded { lease, index, revision, moved, expired });
                 }
             }
         }
@@ -61,10 +61,11 @@ mod tests {
     use std::cell::RefCell;
     use std::rc::Rc;
 
+    use setstone_fakes::store::Memory;
+
     use super::*;
-    use crate::env::simulated::Simulating;
     use crate::mvcc::command::Put;
-    use crate::mvcc::testing::Memory;
+    use crate::simulation::run::Simulating;
 
     /// Returns what the simulation sees of an entry with `requests`, each in term 2. They may end lease 7,
     /// which has a key.

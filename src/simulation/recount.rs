@@ -1,21 +1,12 @@
-//! Some backups have a limit, which no client reaches. Its counter and the usage must equal a recount.
+//! The counter and the usage of each prefix limit must equal a recount.
 
 use bytes::Bytes;
 
-use super::plan::Plan;
-use crate::backups::item_of_limit;
 use crate::client::prefix_end;
 use crate::mvcc::command::Range;
 use crate::mvcc::prefix_limits::{Amount, Limit};
 use crate::mvcc::usage::{UsageQuery, UsageWalk};
 use crate::mvcc::{History, State};
-use crate::proto::content::Item;
-
-/// Returns the limit that the backup of a plan has on a prefix. The remainder by 8 already decides the kind of plan.
-pub(super) fn limit_item(plan: &Plan, prefix: &'static str) -> Option<Item> {
-    let limit = Limit { prefix: prefix.into(), most: Amount { keys: 1 << 20, bytes: 1 << 40 } };
-    (!plan.migrates() && (plan.seed / 8).is_multiple_of(2)).then(|| item_of_limit(&limit))
-}
 
 /// Returns the first limit whose counter or usage differs from its values. An unreadable state has none.
 pub(super) fn miscounted(state: &State, history: &dyn History) -> Option<String> {

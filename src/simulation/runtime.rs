@@ -13,7 +13,8 @@ use openraft_rt_tokio::TokioRuntime as Tokio;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 
-use crate::env::simulated;
+use crate::env::observer;
+use crate::simulation::run;
 
 /// Tokio runtime with seeded randomness.
 #[derive(Debug)]
@@ -37,7 +38,7 @@ impl AsyncRuntime for Seeded {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        Tokio::spawn(simulated::stoppable(future))
+        Tokio::spawn(observer::stoppable(future))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -103,7 +104,7 @@ impl AsyncRuntime for Seeded {
     }
 
     fn thread_rng() -> SmallRng {
-        SmallRng::seed_from_u64(simulated::random())
+        SmallRng::seed_from_u64(run::random())
     }
 
     fn new(threads: usize) -> Self {

@@ -9,12 +9,15 @@ use std::sync::Arc;
 use openraft::OptionalSend;
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
+use setstone_types::hash;
 
-use crate::env::simulated::{self, Bug, EntryId, Seen};
+use crate::env::observer::{self, EntryId, Seen};
 use crate::identity::NodeId;
 use crate::raft::adapters::log_store::LogStore;
 use crate::raft::codec;
 use crate::raft::types::{self, Entry, LogId, TypeConfig, Vote};
+use crate::simulation::Bug;
+use crate::simulation::run;
 
 /// Log storage that reports its operations.
 #[derive(Clone, Debug)]
@@ -70,15 +73,15 @@ impl RaftLogStorage<TypeConfig> for WatchedLog {
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let (node, stored) = (self.node, types::stored_vote(vote));
         if let (true, Some(leader)) = (stored.committed, stored.node) {
-            simulated::tell(|| Seen::Leads { node, term: stored.term, leader, last: self.last() });
+            observer::tell(|| Seen::Leads { node, term: stored.term, leader, last: self.last() });
         }
-        if simulated::planted(Bug::ForgetVote) {
+        if run::planted(Bug::ForgetVote) {
             *self.forgotten.lock() = Some(*vote);
         } else {
             self.inner.save_vote(vote).await?;
         }
         let seen = (stored.term, stored.node.unwrap_or_default(), stored.committed);
-        simulated::tell(|| Seen::Voted { node, vote: seen });
+        observer::tell(|| Seen::Voted { node, vote: seen });
         Ok(())
     }
 
@@ -95,25 +98,25 @@ impl RaftLogStorage<TypeConfig> for WatchedLog {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let kept = self.inner.log.last().filter(|_| simulated::planted(Bug::ForgetTruncation));
+        let kept = self.inner.log.last().filter(|_| run::planted(Bug::ForgetTruncation));
         let is_new = |entry: &Entry| kept.is_none_or(|kept| kept.index < entry.log_id.index);
         let entries: Vec<Entry> = entries.into_iter().filter(is_new).collect();
         let node = self.node;
         let mut last = (0, 0);
         for entry in &entries {
             last = (entry.log_id.leader_id.term, entry.log_id.index);
-            let digest = || simulated::digest(&codec::encode_payload(&entry.payload));
-            simulated::tell(|| Seen::Logged { node, id: last, digest: digest() });
+            let digest = || hash::digest(&codec::encode_payload(&entry.payload));
+            observer::tell(|| Seen::Logged { node, id: last, digest: digest() });
         }
-        if simulated::planted(Bug::FlushedTooEarly) {
-            simulated::tell(|| Seen::Durable { node, id: last });
+        if run::planted(Bug::FlushedTooEarly) {
+            observer::tell(|| Seen::Durable { node, id: last });
             callback.io_completed(Ok(()));
             self.inner.write(entries, Box::new(drop));
             return Ok(());
         }
         let done = move |result: io::Result<()>| {
             if result.is_ok() {
-                simulated::tell(|| Seen::Durable { node, id: last });
+                observer::tell(|| Seen::Durable { node, id: last });
             }
             callback.io_completed(result);
         };
@@ -122,7 +125,7 @@ impl RaftLogStorage<TypeConfig> for WatchedLog {
     }
 
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        if simulated::planted(Bug::ForgetTruncation) {
+        if run::planted(Bug::ForgetTruncation) {
             return Ok(());
         }
         let id = last.as_ref().map_or((0, 0), |id| (id.leader_id.term, id.index));
@@ -131,17 +134,17 @@ impl RaftLogStorage<TypeConfig> for WatchedLog {
             return Ok(());
         }
         let node = self.node;
-        simulated::tell(|| Seen::Truncated { node, id, done: false });
+        observer::tell(|| Seen::Truncated { node, id, done: false });
         self.inner.truncate_after(last).await?;
-        simulated::tell(|| Seen::Truncated { node, id, done: true });
+        observer::tell(|| Seen::Truncated { node, id, done: true });
         Ok(())
     }
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
-        let end = self.inner.log.last().filter(|_| simulated::planted(Bug::CutTooFar));
+        let end = self.inner.log.last().filter(|_| run::planted(Bug::CutTooFar));
         let upto = end.map_or(upto, types::log_id);
         let (node, index) = (self.node, upto.index);
-        simulated::tell(|| Seen::Cut { node, index });
+        observer::tell(|| Seen::Cut { node, index });
         self.inner.purge(upto).await
     }
 }

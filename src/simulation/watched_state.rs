@@ -6,9 +6,10 @@ use futures::Stream;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message as _;
+use setstone_types::hash;
 
 use super::lease_ends::Before;
-use crate::env::simulated::{self, Bug, Seen};
+use crate::env::observer::{self, Seen};
 use crate::identity::NodeId;
 use crate::mvcc::alarm::AlarmKind;
 use crate::mvcc::auth::{Access, AuthCommand, Principal};
@@ -24,6 +25,8 @@ use crate::raft::snapshot::{Builder, Snapshot, SnapshotFile};
 use crate::raft::types::{
     self, Entry, EntryPayload, LogId, Replies, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use crate::simulation::Bug;
+use crate::simulation::run;
 use crate::storage::Log;
 
 /// Number of entries between two digests of the whole state.
@@ -62,23 +65,23 @@ impl WatchedState {
         let index = entry.log_id.index;
         let some = index.is_multiple_of(SOME);
         let deviates = some && self.node.ordinal() == 0;
-        if deviates && simulated::planted(Bug::SkipApply) {
+        if deviates && run::planted(Bug::SkipApply) {
             return Ok(None);
         }
-        if deviates && simulated::planted(Bug::UnequalApply) {
+        if deviates && run::planted(Bug::UnequalApply) {
             entry.payload = EntryPayload::Blank;
         }
-        if some && simulated::planted(Bug::ApplyTwice) {
+        if some && run::planted(Bug::ApplyTwice) {
             self.inner.apply_entry(&entry, has_proposed).await?;
         }
-        if simulated::is_spoiled(self.node.ordinal()) {
+        if run::is_spoiled(self.node.ordinal()) {
             let replies = self.inner.apply_entry(&rewritten(&entry, spoil), has_proposed).await?;
             self.tell_applied(&entry);
             return Ok(Some(replies));
         }
-        let run = if self.node.ordinal() == 0 && simulated::planted(Bug::MissRestore) {
+        let run = if self.node.ordinal() == 0 && run::planted(Bug::MissRestore) {
             rewritten(&entry, keep_content)
-        } else if simulated::planted(Bug::ExpireOfDeposedLeader) {
+        } else if run::planted(Bug::ExpireOfDeposedLeader) {
             rewritten(&entry, |request| expire_in(entry.log_id.leader_id.term, request))
         } else if changes_requests() {
             rewritten(&entry, mistake)
@@ -86,7 +89,7 @@ impl WatchedState {
             entry.clone()
         };
         let before = self.machine().with_state(Before::of);
-        let replies = if simulated::planted(Bug::ApplyBeforeSync) {
+        let replies = if run::planted(Bug::ApplyBeforeSync) {
             self.machine().apply_whole(&run)?
         } else {
             self.inner.apply_entry(&run, has_proposed).await?
@@ -96,21 +99,21 @@ impl WatchedState {
             let at = LogPosition { term: entry.log_id.leader_id.term, index };
             self.machine().with_state(|state| before.tell_ended(state, at, &requests, &replies));
         }
-        simulated::tell(|| stored(self.machine(), index));
+        observer::tell(|| stored(self.machine(), index));
         self.tell_applied(&entry);
         Ok(Some(replies))
     }
 
     fn tell_applied(&self, entry: &Entry) {
         let (node, index) = (self.node.0, entry.log_id.index);
-        let digest = || simulated::digest(&codec::encode_payload(&entry.payload));
+        let digest = || hash::digest(&codec::encode_payload(&entry.payload));
         let id = (entry.log_id.leader_id.term, index);
-        simulated::tell(|| Seen::Applied { node, id, digest: digest() });
+        observer::tell(|| Seen::Applied { node, id, digest: digest() });
         // The state cannot be read while the disk has no power.
         if index.is_multiple_of(DIGEST_INTERVAL)
             && let Some(digest) = digest_of(self.machine())
         {
-            simulated::tell(|| Seen::State { node, index, digest });
+            observer::tell(|| Seen::State { node, index, digest });
         }
     }
 }
@@ -121,7 +124,7 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let (applied, membership) = self.inner.applied_state().await?;
-        if simulated::planted(Bug::InstallHalf)
+        if run::planted(Bug::InstallHalf)
             && let Some(newest) = self.inner.snapshots.newest()
             && newest.meta.last_log_id == applied
         {
@@ -129,7 +132,7 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
             self.install_half(&newest.snapshot)?;
         }
         let is_normal = applied.is_some() && membership.log_id().as_ref() != applied.as_ref();
-        let stale = applied.as_ref().filter(|_| is_normal && simulated::planted(Bug::LoseApplied));
+        let stale = applied.as_ref().filter(|_| is_normal && run::planted(Bug::LoseApplied));
         let stale = stale.and_then(|id| self.before(id));
         Ok((stale.or(applied), membership))
     }
@@ -164,10 +167,10 @@ impl RaftStateMachine<TypeConfig> for WatchedState {
         if self.inner.switch.is_stopped() {
             return Ok(());
         }
-        if simulated::planted(Bug::InstallHalf) {
+        if run::planted(Bug::InstallHalf) {
             self.install_half(&snapshot)?;
         }
-        simulated::tell(|| Seen::Installed {
+        observer::tell(|| Seen::Installed {
             node: self.node.0,
             id: meta.last_log_id.as_ref().map_or((0, 0), |id| (id.leader_id.term, id.index)),
         });
@@ -210,7 +213,7 @@ impl RaftSnapshotBuilder<TypeConfig> for WatchedBuilder {
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let snapshot = self.inner.build_snapshot().await?;
         if let Some(last) = &snapshot.meta.last_log_id {
-            simulated::tell(|| Seen::Kept { node: self.node, index: last.index });
+            observer::tell(|| Seen::Kept { node: self.node, index: last.index });
         }
         Ok(snapshot)
     }
@@ -218,19 +221,19 @@ impl RaftSnapshotBuilder<TypeConfig> for WatchedBuilder {
 
 /// Returns whether the planted bug changes requests.
 fn changes_requests() -> bool {
-    [Bug::IgnoreCompare, Bug::AskOnlyAtTheDoor, Bug::ReadersWrite].into_iter().any(simulated::planted)
+    [Bug::IgnoreCompare, Bug::AskOnlyAtTheDoor, Bug::ReadersWrite].into_iter().any(run::planted)
 }
 
 /// Makes the mistake of a planted bug.
 fn mistake(request: &mut Request) {
-    if simulated::planted(Bug::AskOnlyAtTheDoor) {
+    if run::planted(Bug::AskOnlyAtTheDoor) {
         // A request in the member's own name needs no permission.
         *request = Request::of(Principal::member(), request.command.clone());
     }
     match &mut request.command {
-        Command::Txn(txn) if simulated::planted(Bug::IgnoreCompare) => txn.compares.clear(),
+        Command::Txn(txn) if run::planted(Bug::IgnoreCompare) => txn.compares.clear(),
         Command::Auth(AuthCommand::RoleGrantPermission { permission, .. })
-            if simulated::planted(Bug::ReadersWrite) && permission.access == Access::Read =>
+            if run::planted(Bug::ReadersWrite) && permission.access == Access::Read =>
         {
             permission.access = Access::ReadWrite;
         }
@@ -292,6 +295,6 @@ fn digest_of(machine: &Machine) -> Option<u64> {
         let hash = state.hash(&EngineHistory(machine.engine().clone()), 0).ok()?;
         assert_eq!(super::recount::miscounted(state, &EngineHistory(machine.engine().clone())), None);
         let rest = (state.cluster(), state.leases(), state.auth(), &membership);
-        Some(simulated::digest(format!("{hash:?} {rest:?}").as_bytes()))
+        Some(hash::digest(format!("{hash:?} {rest:?}").as_bytes()))
     })
 }

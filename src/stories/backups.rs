@@ -4,14 +4,14 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
+use setstone_fakes::noise;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::Cluster;
 use crate::backups;
 use crate::client::{Client, Compact, Kv, Snapshot};
 use crate::env::Files as _;
 use crate::env::files::Open;
-use crate::env::simulated::noise;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::error::Error;
 use crate::limits;
 use crate::proto::content::item::Item;

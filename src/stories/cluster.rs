@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
+use setstone_fakes::simulated_files::Crash;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 
 use crate::client::{Connection, Dial, Options, Remote};
 use crate::config::{self, AuthConfig, Config, Data, Internal};
-use crate::env::simulated_files::Crash;
 use crate::limits;
 use crate::node::Node;
 use crate::status::MemberStatus;
@@ -46,6 +46,7 @@ impl Cluster {
             internal: Internal {
                 peer_network_protected: true,
                 has_reserve_file: false,
+                open_small: Some(crate::world::journal::open),
                 ..Internal::default()
             },
             ..Config::in_memory(&format!("member-{ordinal}"))

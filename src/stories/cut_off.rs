@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use harness::waiting::until;
 use prost::Message;
+use setstone_fakes::noise;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{Instant, timeout};
 use tonic::Streaming;
@@ -13,7 +14,6 @@ use super::Cluster;
 use super::connections::{connect, greet, post};
 use crate::client::{Client, Consistency, Kv};
 use crate::env::Stream;
-use crate::env::simulated::noise;
 use crate::limits::{
     BALANCER_TIME, CUT_OFF_SETTINGS_WAIT, EVIDENCE_LAPSE, HTTP1_NOTICE, QUEUE_LEAVE_TIMEOUT, READER_MEMORY,
     READER_SETTINGS_WAIT, SETTINGS_WAIT,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use setstone_fakes::noise;
+
 use super::Cluster;
 use crate::client::{Client as _, Kv};
-use crate::env::simulated::noise;
 use crate::mvcc::command::{Put, Txn, TxnOp};
 use crate::world::{PEER_PORTS, advance, apply, story};
 

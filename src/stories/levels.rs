@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::waiting::until;
+use setstone_fakes::noise;
 use tokio::time::Instant;
 
 use super::Cluster;
 use crate::client::{Client as _, Kv};
-use crate::env::simulated::noise;
 use crate::identity::{ClusterId, DiskIdentity, DiskState, FLOOR_LEVEL, IdentityFile, Level, NodeId};
 use crate::raft::PeerNode;
 use crate::raft::tests::old_disks::OldDisk;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use setstone_fakes::noise;
+
 use super::Cluster;
 use crate::client::Kv;
-use crate::env::simulated::noise;
 use crate::limits::{LINK_PATIENCE, SURVEY_INTERVAL, SURVEY_TIMEOUT};
 use crate::problems;
 use crate::status::Problem;

@@ -51,5 +51,6 @@ mod uploads;
 mod user_changes;
 mod votes;
 mod watches;
+mod world;
 
 pub(crate) use cluster::Cluster;

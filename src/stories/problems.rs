@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use setstone_fakes::noise;
+
 use super::Cluster;
 use super::removals::{add_absent, remove};
 use crate::client::{Client as _, Compact, Kv};
 use crate::config::SizeFrom;
 use crate::env::Files as _;
-use crate::env::simulated::noise;
 use crate::limits;
 use crate::status::Severity;
 use crate::world::{advance, apply, story};

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use harness::waiting::until;
+use setstone_fakes::noise;
 
 use super::Cluster;
 use crate::client::{Alarm, AlarmKind, Client, Consistency, Embedded, Kv, NodeId, Range, Refusal};
 use crate::config::{AutoCompaction, Config, Data};
 use crate::env::Files as _;
-use crate::env::simulated::noise;
 use crate::proto::content::item::Item as Kind;
 use crate::proto::content::{Change, Head, Item, Repeat};
 use crate::world::{advance, apply, story};

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::waiting::until;
+use setstone_fakes::noise;
 use tokio::time::timeout;
 
 use super::Cluster;
 use crate::Error;
 use crate::client::{Access, Client, Compact, Kv, Permission, Put, Refusal, Txn, TxnOp};
 use crate::env::Files as _;
-use crate::env::simulated::noise;
 use crate::limits::{DISK_LOOK_INTERVAL, ROLE_BYTES};
 use crate::storage::reserve::RESERVE_FILE;
 use crate::world::{MOMENT, advance, apply, story, wait_for};

@@ -4,13 +4,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use prost::Message as _;
+use setstone_fakes::noise;
 use tokio::time::Instant;
 
 use super::Cluster;
 use crate::client::Kv;
 use crate::config::AutoCompaction;
 use crate::env::Files as _;
-use crate::env::simulated::noise;
 use crate::limits;
 use crate::proto::disks::Timers;
 use crate::storage::read_small_file;

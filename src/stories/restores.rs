@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use setstone_fakes::noise;
 
 use super::Cluster;
 use crate::client::{Client as _, Kv};
-use crate::env::simulated::noise;
 use crate::limits::{DISK_RESERVE_BYTES, LOG_SEGMENT_BYTES, RESTORE_RECLAIM_PATIENCE};
 use crate::proto::content::{Change, Head, Item, item};
 use crate::world::{advance, apply, story};

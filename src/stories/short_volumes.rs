@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use harness::waiting::until;
+use setstone_fakes::noise;
 
 use super::Cluster;
 use crate::Error;
 use crate::client::{Client as _, Compact, Kv, Refusal};
-use crate::env::simulated::noise;
 use crate::limits::{DISK_LOOK_INTERVAL, ELECTION_MAX};
 use crate::status::Severity;
 use crate::world::{advance, apply, story, wait_for};

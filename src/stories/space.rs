@@ -4,6 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use harness::waiting::until;
+use setstone_fakes::noise;
 use tokio::time::{Instant, timeout};
 
 use super::Cluster;
@@ -15,7 +16,6 @@ use crate::client::{
 };
 use crate::config::{AutoCompaction, Data};
 use crate::env::Files as _;
-use crate::env::simulated::noise;
 use crate::limits::{
     DISK_CUT_INTERVAL, DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_SHORT_PATIENCE, SPARE_BYTES,
 };

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{join, join_all};
+use setstone_fakes::store::model::Model;
+use setstone_fakes::{noise, text};
 
 use super::regions::{Region, following, standby};
 use super::uploads::Folder;
 use crate::client::{Client, Consistency, Watch, WatchEvent, Watched, Watcher};
 use crate::config::Config;
-use crate::env::simulated::{noise, text};
 use crate::limits::{Threshold, Thresholds};
 use crate::mvcc::command::{
     Command, Compact, DeleteRange, Outcome, Put, Range, SortOrder, SortTarget, Txn, TxnOp,
 };
 use crate::mvcc::lease::Granted;
-use crate::mvcc::testing::model::Model;
 use crate::mvcc::{Event, State};
 use crate::world::{Dice, PATIENCE, PEER_PORTS, advance, dice, run_seed, seeds, soon, wait_for};
 

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use setstone_fakes::noise;
+
 use super::Cluster;
 use crate::client::{Client as _, Compact, Kv};
 use crate::env::Files as _;
 use crate::env::files::Open;
-use crate::env::simulated::noise;
 use crate::identity::IdentityFile;
 use crate::world::{PEER_PORTS, advance, apply, story, wait_for};
 

@@ -13,7 +13,7 @@ use tokio_util::task::TaskTracker;
 
 use super::duty::Duty;
 use super::tasks::{Supervised, Task};
-use crate::env::simulated;
+use crate::env::observer;
 use crate::error::shortened;
 use crate::status::{DutyStatus, FailedTask};
 
@@ -40,7 +40,7 @@ impl Supervisor {
         if matches!(task, Task::PeerPort | Task::ClientPort | Task::AdminPort) {
             owner.spawn(work);
         } else {
-            owner.spawn(simulated::stoppable(work));
+            owner.spawn(observer::stoppable(work));
         }
     }
 

@@ -34,6 +34,10 @@ impl Tasks for SupervisedThreads {
     fn blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
         self.tasks.blocking(job)
     }
+
+    fn has_threads(&self) -> bool {
+        self.tasks.has_threads()
+    }
 }
 
 struct SupervisedWork {

@@ -16,7 +16,7 @@ use futures::task::AtomicWaker;
 use tokio_util::task::TaskTracker;
 
 use crate::budget::{Share, Use, Window};
-use crate::env::simulated;
+use crate::env::observer;
 use crate::limits;
 
 /// Runs the calls of a connection.
@@ -41,7 +41,7 @@ where
     F::Output: Send + 'static,
 {
     fn execute(&self, future: F) {
-        let mut call = Box::pin(simulated::stoppable(future));
+        let mut call = Box::pin(observer::stoppable(future));
         // The task polls the call again, and is woken from then on.
         if call.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
             let waits = (

@@ -269,7 +269,7 @@ mod tests {
         let mut random = 1;
         // Half of it can be compressed.
         let value = std::iter::repeat_with(|| {
-            random = crate::env::simulated::mix(random);
+            random = setstone_types::hash::mix(random);
             random.to_le_bytes()[0] & 15
         });
         let value: Bytes = value.take(1 << 20).collect();

@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(compress(&prefixed(b"ab")), None);
         let mut random = 1_u64;
         let noise = [(); 1_000].map(|()| {
-            random = crate::env::simulated::mix(random);
+            random = setstone_types::hash::mix(random);
             random as u8
         });
         assert_eq!(compress(&prefixed(&noise)), None, "it does not become smaller");

@@ -44,7 +44,8 @@ use super::wrong_protocol::{self, HAS_NO_TLS};
 use super::{Afterwards, Refusal, Refusals};
 use crate::budget::{Budget, Share};
 use crate::dismissal::{Dismissal, Ending};
-use crate::env::{Listener, Stream, simulated};
+use crate::env::observer;
+use crate::env::{Listener, Stream};
 use crate::limits;
 
 /// Time for the first bytes of a new connection when the port stops. A client that has sent a request is told that it was
@@ -196,7 +197,7 @@ pub(crate) async fn serve<O, S>(
             };
             connection(stream, from, open, shared, open_now).await;
         };
-        tasks.spawn(simulated::stoppable(served));
+        tasks.spawn(observer::stoppable(served));
     };
     loop {
         let accepted = tokio::select! {

@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::*;
 use crate::backups::place::Places;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::env::tasks::Threads;
 use crate::env::{Clock, Files as _};
 use crate::identity::ClusterId;

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use super::event::{Encode, SharedEvent};
 use super::source::Source;
 use crate::budget::{self, Charge, Use, Window};
-use crate::env::simulated::{self, Seen};
+use crate::env::observer::{self, Seen};
 use crate::env::{Random, workers};
 use crate::limits;
 use crate::metrics::Metrics;
@@ -373,7 +373,7 @@ impl Stream {
         self.bytes = bytes;
         self.queue.push(event.clone());
         let (held, limit) = (self.bytes as u64, most as u64);
-        simulated::tell(|| Seen::Holds { what: "bytes of events for one stream", held, limit });
+        observer::tell(|| Seen::Holds { what: "bytes of events for one stream", held, limit });
         true
     }
 

@@ -124,6 +124,7 @@ fn the_source_cites_only_what_is_here() {
     let mut sources = Vec::new();
     files(&root().join("src"), "rs", &mut sources);
     files(&root().join("crates"), "rs", &mut sources);
+    files(&root().join("simulator"), "rs", &mut sources);
     files(&root().join("tests"), "rs", &mut sources);
     let mut wrong = Vec::new();
     for path in sources {
@@ -291,7 +292,7 @@ fn the_security_page_lists_the_files_with_unsafe_code() {
     let section = page.split("\n## ").find(|section| section.starts_with("Unsafe code\n")).unwrap();
     let listed: BTreeSet<_> = code_spans(section).filter(|span| span.contains("src/")).collect();
     // The workspace denies unsafe code, so a file that has some must name the lint.
-    let sources = sources(&["src", "crates"], "rs");
+    let sources = sources(&["src", "crates", "harness/world", "simulator"], "rs");
     let found = sources.iter().filter(|(_, text)| words(text).any(|word| word == "unsafe_code"));
     assert_eq!(listed, found.map(|(path, _)| &**path).collect());
 }
@@ -311,7 +312,7 @@ struct Modules(BTreeMap<String, String>);
 
 impl Modules {
     fn read() -> Self {
-        let sources = sources(&["src", "crates"], "rs");
+        let sources = sources(&["src", "crates", "harness/world", "simulator"], "rs");
         let mut all: BTreeMap<_, _> = sources.into_iter().map(|(file, text)| (module(&file), text)).collect();
         // Folders re-export the client's modules, and list them with their own.
         let clients = all.keys().filter_map(|path| path.strip_prefix("/crates/client"));

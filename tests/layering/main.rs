@@ -79,8 +79,8 @@ fn allowed() -> Allowed {
         ("metrics", vec![]),
         ("audit", vec!["mvcc"]),
         ("transport", vec![]),
-        // Of transport, what TLS is to be like. Of backups, their places.
-        ("config", vec!["transport", "backups"]),
+        // Of transport, what TLS is to be like. Of backups, their places. Of storage, the choice of an engine.
+        ("config", vec!["transport", "backups", "storage"]),
         ("raft", vec!["mvcc", "storage", "backups", "discovery", "proto", "config", "seams", "audit"]),
         ("discovery", vec!["transport"]),
         ("uploads", vec!["raft", "mvcc", "config", "backups"]),
@@ -204,18 +204,10 @@ fn every_part_imports_only_what_it_may() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-/// Returns the names of all crates that a build of this package needs, with all its features.
+/// Returns the names of all crates that a build of this package needs.
 fn dependencies(package: &str) -> BTreeSet<String> {
     let mut tree = std::process::Command::new(env!("CARGO"));
-    tree.args([
-        "tree",
-        "--frozen",
-        "--all-features",
-        "--edges=normal,build",
-        "--prefix=none",
-        "--package",
-        package,
-    ]);
+    tree.args(["tree", "--frozen", "--edges=normal,build", "--prefix=none", "--package", package]);
     let output = tree.current_dir(repository()).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let tree = String::from_utf8(output.stdout).unwrap();
@@ -238,6 +230,14 @@ fn the_lower_crates_depend_on_nothing_above_them() {
         let wrong: Vec<_> = forbidden.iter().filter(|name| needed.contains(**name)).collect();
         assert!(needed.contains(package) && wrong.is_empty(), "{package} depends on {wrong:?}");
     }
+}
+
+#[test]
+fn a_release_builds_no_test_tool() {
+    let needed = dependencies("setstone");
+    let tools = ["setstone-fakes", "setstone-harness", "setstone-simulator", "setstone-world", "turmoil"];
+    let wrong: Vec<_> = tools.iter().filter(|name| needed.contains(**name)).collect();
+    assert!(needed.contains("setstone-mvcc") && wrong.is_empty(), "setstone depends on {wrong:?}");
 }
 
 /// A permission that nothing uses would hide the next tangle.

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use super::{code, sources};
 
 const PATCHES: &str = "tests/planted";
-const BUGS: &str = "crates/env/src/simulated/bugs.rs";
-const SCENARIOS: &str = "src/simulation/scenarios/mod.rs";
-const PLANTING: &str = "src/simulation/planting.rs";
+const BUGS: &str = "src/simulation/bugs.rs";
+const SCENARIOS: &str = "simulator/src/scenarios/mod.rs";
+const PLANTING: &str = "simulator/src/planting.rs";
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -41,9 +41,8 @@ fn patches() -> Vec<(String, String)> {
 
 #[test]
 fn the_product_contains_no_planted_bug() {
-    let seams = ["src/simulation", "src/world", "src/bin/setstone/tools", "crates/env/src"];
     for (file, code) in [code_in("src"), code_in("crates")].concat() {
-        if !seams.iter().any(|seam| file.starts_with(seam)) {
+        if !file.starts_with("src/simulation") {
             for word in ["Bug::", "Cure::"] {
                 assert!(!code.contains(word), "{}: move `{word}…` to a patch", file.display());
             }
@@ -68,7 +67,7 @@ fn every_patch_applies() {
 
 #[test]
 fn every_bug_is_planted_or_retired() {
-    let (mut files, patches) = ([code_in("src"), code_in("crates")].concat(), patches());
+    let (mut files, patches) = ([code_in("src"), code_in("simulator/src")].concat(), patches());
     files.retain(|(file, _)| [PLANTING, BUGS, SCENARIOS].iter().all(|list| file != Path::new(list)));
     let at_seams: Vec<&str> = files.iter().flat_map(|(_, code)| named_bugs(code)).collect();
     let (declared, planting) = (code(&read(BUGS)), read(PLANTING));

@@ -12,7 +12,7 @@ use setstone::client::Kv;
 use setstone::config::{Cluster, Data};
 use setstone::testing::TestCluster;
 use setstone::{Config, Error, Node};
-use setstone_env::simulated_files::SimulatedFiles;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use crate::process::{self, refused};
 use crate::support::cluster::env_with;

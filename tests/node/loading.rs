@@ -12,7 +12,7 @@ use setstone::client::{Client, Kv};
 use setstone::config::Cluster;
 use setstone::{Config, Node};
 use setstone_env::files::{File, Files, Lock, Open, Space};
-use setstone_env::simulated_files::SimulatedFiles;
+use setstone_fakes::simulated_files::SimulatedFiles;
 use setstone_proto::peer::membership_client::MembershipClient;
 use setstone_proto::peer::{AppendRequest, DescribeRequest, PrepareRequest, raft_client::RaftClient};
 use tonic::Code;

@@ -9,7 +9,7 @@ use std::process::Command;
 use harness::files::{edit, files_below};
 use harness::waiting::until;
 use setstone::client::{Client, Compact, KeyValue, Kv};
-use setstone_env::simulated::mix;
+use setstone_types::hash::mix;
 
 use crate::members::{flip, with_short_logs};
 use crate::support::cluster::Members;

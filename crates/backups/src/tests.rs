@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
+use setstone_fakes::simulated_files::SimulatedFiles;
+use setstone_fakes::store::{Store, put};
 use sha2::{Digest, Sha256};
 
 use super::etcd::{Origin, Status, status};
 use super::*;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::identity::ClusterId;
 use crate::mvcc::auth::{Access, AuthCommand, Permission};
 use crate::mvcc::command::{Command, Put};
 use crate::mvcc::lease::LeaseCommand;
-use crate::mvcc::testing::{Store, put};
 use crate::proto::authpb::{Role, User};
 use crate::proto::content::{Change, Lease, item};
 use crate::proto::mvccpb::KeyValue;

@@ -6,7 +6,7 @@
 //!
 //! * `clock`: wall-clock time, for display
 //! * `random`: random numbers
-//! * `files`: the file system; `real_files`, `unsynced_files`, `memory_files` and `simulated_files` implement it
+//! * `files`: the file system; `real_files`, `unsynced_files` and `memory_files` implement it
 //! * `inputs`: files and pipes that the user names; `text`: the one reader of text files
 //! * `network`: sockets; `tcp`, `unix_sockets`: those of the operating system
 //! * `names`: DNS; `real_names` queries name servers, `system_names` also reads the system's files; `late_answers`
@@ -16,7 +16,7 @@
 //! * `log_filter`: the filter of the process's log; `log_file`: the file of the audit log
 //! * `process`: what the operating system counts for this process; `cgroup`: its memory limit; `heap`: its freed memory
 //! * `mounts`: whether a directory is on the mount of `/`
-//! * `simulated`: hooks through which a simulation observes a node; no-ops without the feature `simulation`
+//! * `observer`: probes that report what happens inside a member; empty without the feature `simulation`
 
 // A part has no users beside the other packages of Setstone, so an item whose name says enough needs no comment.
 #![allow(missing_docs)]
@@ -47,15 +47,13 @@ pub mod memory_files;
 #[cfg(feature = "system")]
 pub mod mounts;
 #[cfg(feature = "system")]
+pub mod observer;
+#[cfg(feature = "system")]
 pub mod process;
 #[cfg(feature = "system")]
 pub mod real_files;
 #[cfg(feature = "system")]
 pub mod real_names;
-#[cfg(feature = "system")]
-pub mod simulated;
-#[cfg(feature = "system")]
-pub mod simulated_files;
 #[cfg(all(feature = "system", target_os = "linux"))]
 mod slices;
 #[cfg(feature = "system")]
@@ -64,8 +62,6 @@ pub mod steps;
 pub mod system_names;
 #[cfg(feature = "system")]
 pub mod tcp;
-#[cfg(feature = "system")]
-pub mod test_files;
 #[cfg(feature = "system")]
 pub mod text;
 #[cfg(feature = "system")]

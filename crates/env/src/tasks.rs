@@ -30,4 +30,9 @@ pub trait Tasks: Debug + Send + Sync {
     fn drive(&self, name: &'static str, work: Box<dyn Work>) -> BoxFuture<'static, ()>;
     /// Runs `job` once where it may block. The future completes when the job has finished.
     fn blocking(&self, job: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+    /// Returns whether the work has threads of its own. If it shares the caller's thread, as on virtual time, a caller
+    /// must neither block until the work is done, nor start a thread, nor wait for the operating system.
+    fn has_threads(&self) -> bool {
+        true
+    }
 }

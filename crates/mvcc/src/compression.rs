@@ -70,7 +70,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
     use super::*;
-    use crate::env::simulated::{noise, text};
+    use crate::testing::values::{noise, text};
 
     #[test]
     fn only_large_values_that_shrink_are_compressed() {

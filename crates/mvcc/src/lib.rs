@@ -33,7 +33,6 @@
 //! | `space` | usage and compaction |
 //! | `checks` | digests, hashes and damage |
 //! | `rules`, `writes` | whether a command may run; its execution |
-//! | `testing` | a store in memory and a naive model, for tests |
 
 // A part has no users beside the other packages of Setstone, so an item whose name says enough needs no comment.
 #![allow(missing_docs)]
@@ -57,7 +56,9 @@ pub mod restore;
 mod rules;
 mod space;
 mod state;
-pub mod testing;
+#[allow(dead_code)] // Higher parts use the rest, through `harness/fakes`.
+#[cfg(test)]
+mod testing;
 #[cfg(test)]
 mod tests;
 mod writes;
@@ -66,8 +67,6 @@ mod refusal {
     pub use setstone_types::mvcc::command::Refusal;
 }
 
-#[cfg(test)]
-use setstone_env as env;
 use setstone_types::{identity, limits};
 
 pub use checks::digest::{Digest, DigestReader};

@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
-use crate::env::simulated_files::SimulatedFiles;
 use crate::env::tcp::Tcp;
 use crate::env::{Env, Files, Lookup, Names, Random, Tasks, Work, clock::SystemClock, tasks::Threads};
 

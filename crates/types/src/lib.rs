@@ -16,3 +16,6 @@ pub mod identity;
 pub mod limits;
 pub mod mvcc;
 pub mod random;
+
+/// Whether this is a build for tests or for the simulator, and not a release.
+const IS_TEST_BUILD: bool = cfg!(any(debug_assertions, feature = "simulation"));

@@ -18,7 +18,7 @@
 //! | `data` | read and write keys, leases and locks |
 //! | `backups`, `disks` | save and restore backups, and import keys; verify and recover data directories |
 //! | `standby`, `migrate` | keep a standby; move from etcd |
-//! | `tools` | the playground and the simulator |
+//! | `tools` | the playground and the fuzzers |
 
 // The command line is an edge of the program: it reads files and clocks directly.
 #![allow(clippy::disallowed_methods)]

@@ -113,7 +113,7 @@ fn env() -> Env {
     Env {
         clock: Arc::new(crate::env::clock::SystemClock),
         random: Arc::new(crate::env::random::SystemRandom),
-        files: Arc::new(crate::env::test_files::NoFiles),
+        files: Arc::new(setstone_fakes::no_files::NoFiles),
         network: Arc::new(crate::env::tcp::Tcp::default()),
         names: Arc::new(crate::env::real_names::Dns::at(&[]).unwrap()),
         tasks: Arc::new(crate::env::tasks::Threads),

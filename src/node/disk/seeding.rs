@@ -7,8 +7,8 @@ use bytes::Bytes;
 use super::{LocalDisk, peer_nodes};
 use crate::backups;
 use crate::config::Tuning;
+use crate::env::observer::{self, Seen};
 use crate::env::run_blocking;
-use crate::env::simulated::{self, Seen};
 use crate::error::Error;
 use crate::identity::MemberIds;
 use crate::membership::Prepared;
@@ -52,7 +52,7 @@ impl LocalDisk {
         let level = founders.level;
         raft::seed::begin_empty(&opened, founders).await.map_err(|error| Error::Start(error.to_string()))?;
         let last = super::held(&opened).last;
-        simulated::tell(|| Seen::Durable { node: founding.node_id.0, id: (last.term, last.index) });
+        observer::tell(|| Seen::Durable { node: founding.node_id.0, id: (last.term, last.index) });
         self.store_level(level)
     }
 
@@ -91,7 +91,7 @@ impl LocalDisk {
             .await
             .map_err(|error| failed(error.to_string()))?;
         let index = opened.snapshots.newest_index().unwrap_or(0);
-        simulated::tell(|| Seen::Kept { node: founding.node_id.0, index });
+        observer::tell(|| Seen::Kept { node: founding.node_id.0, index });
         tracing::info!("{text}");
         let (disk, level) = (self.clone(), opened.machine.level());
         self.blocking(move || disk.store_level(level)).await

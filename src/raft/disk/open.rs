@@ -287,7 +287,7 @@ impl Parts {
     }
 
     fn has_files(&self) -> bool {
-        matches!(self.engine, EngineKind::Disk { .. })
+        self.engine.has_files()
     }
 
     fn store(&self, env: &Env) -> Result<snapshot::Store, SnapshotError> {

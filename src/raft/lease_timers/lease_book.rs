@@ -315,10 +315,11 @@ pub(in crate::raft) fn by_expiry(book: Option<&LeaseBook>, leases: &Leases, now:
 
 #[cfg(test)]
 mod tests {
+    use setstone_fakes::store::Memory;
+
     use super::*;
     use crate::mvcc::command::{Command, LogPosition, Put, Request};
     use crate::mvcc::lease::LeaseCommand;
-    use crate::mvcc::testing::Memory;
 
     #[test]
     fn leases_are_listed_by_their_expiry() {

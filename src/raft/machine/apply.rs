@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::long_read::LongRead;
 use super::own_writes::Fate;
 use super::{MEMBERSHIP_KEY, Machine, MachineError, Published};
-use crate::env::simulated::withheld;
+use crate::env::observer::withheld;
 use crate::env::steps::Exclusive as _;
 use crate::env::tasks::OneThread;
 use crate::env::{Tasks, run_blocking};

@@ -210,9 +210,10 @@ impl RecentPairs for CachedPairs {
 
 #[cfg(test)]
 mod tests {
+    use setstone_fakes::store::Store;
+
     use super::*;
     use crate::budget::Use;
-    use crate::mvcc::testing::Store;
 
     const BUDGET: usize = 16 << 20;
 

@@ -12,7 +12,7 @@ use openraft::raft::Precondition;
 use tokio::sync::oneshot;
 
 use super::Members;
-use crate::env::simulated::{self, Seen};
+use crate::env::observer::{self, Seen};
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -131,7 +131,7 @@ impl Members {
 
     /// Tells the simulator about the next voters.
     fn report_voters(&self, voters: &BTreeSet<NodeId>) {
-        simulated::tell(|| Seen::Votes {
+        observer::tell(|| Seen::Votes {
             node: self.core.id().0,
             voters: voters.iter().map(|id| id.0).collect(),
         });

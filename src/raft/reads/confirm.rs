@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::Reads;
 use super::choice::Choice;
 use super::rule::{self, Witness};
-use crate::env::simulated::{self, contacts};
+use crate::env::observer::{self, contacts};
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::raft::types::{self, LogId, Raft, StoredMembership, TypeConfig};
@@ -157,7 +157,7 @@ pub(in crate::raft) async fn confirm_by_heartbeats(raft: &Raft) -> Result<LogId,
 
 /// Begins the simulator's check of a read, if there is a simulator and the leader is not the only voter.
 fn observed_read(raft: &Raft) -> Option<contacts::Read> {
-    let metrics = simulated::is_running().then(|| raft.metrics())?;
+    let metrics = observer::is_active().then(|| raft.metrics())?;
     let metrics = metrics.borrow_watched();
     let has_peers = metrics.membership_config.membership().voter_ids().any(|voter| voter != metrics.id);
     has_peers.then(|| contacts::Read::begin(metrics.id.0))

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use setstone_fakes::simulated_files::SimulatedFiles;
 use tokio::time::Instant;
 
 use super::harness::*;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;

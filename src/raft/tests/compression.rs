@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message as _;
+use setstone_fakes::noise;
+use setstone_fakes::text;
 
 use super::harness::*;
 use crate::compression::compress;
-use crate::env::simulated::noise;
-use crate::env::simulated::text;
 use crate::limits;
 use crate::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};
 use crate::mvcc::restore::{Change, RestoreCommand, RestoreHead, RestoreItem, RestoreMode, digest};

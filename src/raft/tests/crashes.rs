@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use setstone_fakes::simulated_files::Crash;
 use tokio_util::sync::CancellationToken;
 
 use super::harness::*;
 use crate::config::Tuning;
-use crate::env::simulated_files::Crash;
 
 /// The highest acknowledged number of each key.
 type Acknowledged = Arc<Mutex<BTreeMap<String, u64>>>;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::storage::RaftSnapshotBuilder as _;
 use prost::Message as _;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::harness::{CLUSTER, env, open_disk, put};
-use crate::env::simulated_files::SimulatedFiles;
 use crate::mvcc::State;
 use crate::mvcc::command::{Command, Compact, Request};
 use crate::proto::log;

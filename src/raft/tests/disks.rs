@@ -7,7 +7,6 @@ use tokio::time::Instant;
 use super::harness::*;
 use crate::limits;
 use crate::mvcc::command::Refusal;
-use crate::storage::engine::state::EngineKind;
 
 #[apply(story!)]
 async fn a_failed_sync_is_final_and_the_member_can_still_be_stopped() {
@@ -110,7 +109,7 @@ async fn writes_on_their_way_to_a_lost_leader_are_applied_once() {
 /// Starts a member with a write that only its log and its write buffer have. Its snapshots are copies, which leave that
 /// buffer as it is. A linked one has the same effect if clients write while it is made.
 async fn with_buffered_write() -> Cluster {
-    let engine = EngineKind::Disk { cache_bytes: 0 };
+    let engine = crate::world::journal::engine(0);
     let cluster = Cluster::with(1, Setup { engine, ..Setup::default() }).await;
     cluster.members[0].files.refuse_hard_links();
     cluster.members[0].consensus.writes.propose(put("k", "before")).await.unwrap();

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use setstone_fakes::simulated_files::Crash;
 use tokio::time::Instant;
 
 use super::harness::*;
-use crate::env::simulated_files::Crash;
 use crate::identity::Level;
 use crate::limits::{ELECTION_MAX, HEARTBEAT, LARGE_REACH_INTERVAL, REACH_INTERVAL, SUSPECT_MEMORY};
 use crate::mvcc::auth::Principal;

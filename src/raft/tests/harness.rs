@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
 use crate::config::Tuning;
 use crate::env::Env;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::identity::{ClusterId, Level, NodeId};
 use crate::metrics::Metrics;
 use crate::mvcc::command::{Command, Put, Range, Request};

@@ -8,12 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
+use setstone_fakes::simulated_files::SimulatedFiles;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::harness::*;
 use super::snapshots::linked_snapshots;
 use crate::env::Files as _;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::error::Error;
 use crate::mvcc::State;
 use crate::mvcc::auth::Principal;

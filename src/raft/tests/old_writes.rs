@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use setstone_fakes::simulated_files::Crash;
+
 use super::harness::*;
 use super::old_disks::{OldDisk, old_world, raise, upgraded};
-use crate::env::simulated_files::Crash;
 use crate::identity::NodeId;
 use crate::limits;
 use crate::mvcc::command::Command;

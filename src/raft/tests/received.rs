@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use setstone_fakes::simulated_files::SimulatedFiles;
+
 use super::harness::*;
 use super::snapshots::{linked_snapshots, send, write_snapshot};
-use crate::env::simulated_files::SimulatedFiles;
 use crate::identity::NodeId;
 use crate::storage::{LogId, Snapshots};
 

@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use bytes::Bytes;
 use futures::StreamExt as _;
+use setstone_fakes::simulated_files::Crash;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::harness::*;
 use crate::config::Tuning;
-use crate::env::simulated_files::Crash;
 use crate::error::Error;
 use crate::mvcc::State;
 use crate::mvcc::auth::Principal;

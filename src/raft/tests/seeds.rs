@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
 
 use super::harness::*;
 use crate::env::Files as _;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::identity::{Level, MemberIds, NodeId};
 use crate::metrics::Metrics;
 use crate::mvcc::State;
@@ -21,7 +21,7 @@ use crate::storage::log::Options;
 use crate::storage::{DataDirectory, Log};
 
 const KEYS: i64 = 40;
-const ON_DISK: EngineKind = EngineKind::Disk { cache_bytes: 0 };
+const ON_DISK: EngineKind = crate::world::journal::engine(0);
 
 fn item(number: i64) -> Item {
     let revision = number + 2;
@@ -32,7 +32,7 @@ fn item(number: i64) -> Item {
 
 /// Returns all items, each with a value of so many random bytes and zeros.
 fn items_of(random: usize, zeros: usize) -> seed::Items {
-    let value = Bytes::from([&crate::env::simulated::noise(1, random)[..], &vec![0; zeros]].concat());
+    let value = Bytes::from([&setstone_fakes::noise(1, random)[..], &vec![0; zeros]].concat());
     Box::new((0..KEYS).map(item).map(move |mut item| {
         if let Some(Kind::Change(change)) = &mut item.item {
             change.value = value.clone();

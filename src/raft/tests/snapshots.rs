@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::storage::RaftSnapshotBuilder;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::harness::*;
 use crate::config::Tuning;
 use crate::env::files::Files;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::identity::{ClusterId, NodeId};
 use crate::limits;
 use crate::mvcc::command::{Command, Compact, Request};
@@ -20,7 +20,6 @@ use crate::raft::Consensus;
 use crate::raft::codec;
 use crate::raft::snapshot::{Builder, SnapshotFile};
 use crate::raft::types::{self, Entry, EntryPayload, SnapshotMeta, StoredMembership};
-use crate::storage::engine::state::EngineKind;
 use crate::storage::snapshot::SnapshotHeader;
 use crate::storage::{self, LogId, Snapshots};
 
@@ -36,7 +35,7 @@ pub(super) fn small_logs() -> Setup {
 
 /// Members whose snapshots share the engine's files.
 pub(super) fn linked_snapshots() -> Setup {
-    Setup { engine: EngineKind::Disk { cache_bytes: 8 << 20 }, ..Setup::default() }
+    Setup { engine: crate::world::journal::engine(8 << 20), ..Setup::default() }
 }
 
 /// Writes more than the log keeps and one message holds. A message from before the log is cut may still

@@ -7,10 +7,10 @@ use futures::Stream;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
+use setstone_fakes::simulated_files::SimulatedFiles;
 use tokio::sync::watch;
 
 use super::harness::{CLUSTER, env};
-use crate::env::simulated_files::SimulatedFiles;
 use crate::env::tasks::Threads;
 use crate::env::{Env, workers};
 use crate::limits::Threshold;

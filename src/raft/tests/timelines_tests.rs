@@ -3,12 +3,13 @@
 use std::path::Path;
 use std::time::Duration;
 
+use setstone_fakes::simulated_files::SimulatedFiles;
+
 use super::corruption_tests::three_written;
 use super::harness::*;
 use crate::backups::place::Places;
 use crate::config::{Backups, Keeping};
 use crate::env::Files as _;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::uploads::{self, Surroundings};
 
 #[apply(story!)]

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use futures::FutureExt as _;
+use setstone_types::hash;
 use tokio::sync::{mpsc, watch};
 
 use super::core::{Core, full_or_closed};
@@ -25,7 +26,6 @@ use super::reads::Reads;
 use super::sickness::Sickness;
 use super::space::free_space::FreeSpace;
 use super::store::LeaseQuestion;
-use crate::env::simulated;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -86,7 +86,7 @@ impl Writes {
             forwarded_questions: start_forwarder(core, peers, Lane::Heartbeat),
             waiting: BytesWaiting::default(),
             followers: Followers::default(),
-            next_write: AtomicU64::new(simulated::mix(simulated::mix(mine.node.0) ^ mine.boot_random)),
+            next_write: AtomicU64::new(hash::mix(hash::mix(mine.node.0) ^ mine.boot_random)),
             raising: tokio::sync::Mutex::default(),
         })
     }

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use harness::waiting::until;
+use setstone_fakes::noise;
 
 use super::*;
 use crate::backups::folder::{Lineage, Only};
 use crate::client::{Client, Consistency, DeleteRange, Put, Range, Remote, Txn, TxnOp};
-use crate::env::simulated::noise;
 use crate::world::{Dice, apply, story};
 
 const FORK: &str = "do not descend from each other";

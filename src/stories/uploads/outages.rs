@@ -1,7 +1,8 @@
 //! An object store that is away, or has lost objects.
 
+use setstone_fakes::noise;
+
 use super::*;
-use crate::env::simulated::noise;
 use crate::world::{Mishap, apply, assert_took, story};
 
 fn lag(cluster: &Cluster, member: usize) -> i64 {

@@ -2,8 +2,9 @@
 
 use std::io::Write as _;
 
+use setstone_fakes::noise;
+
 use super::*;
-use crate::env::simulated::noise;
 use crate::world::{apply, story};
 
 const KIB: usize = 1 << 10;

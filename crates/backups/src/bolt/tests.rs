@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use proptest::prelude::*;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::format::{self, ELEMENT, Meta, PAGE_HEADER, PageHeader};
 use super::*;
 use crate::BackupError;
 use crate::env::Files;
 use crate::env::files::{File, Open};
-use crate::env::simulated_files::SimulatedFiles;
 
 type Pairs = BTreeMap<Vec<u8>, Vec<u8>>;
 type Buckets = BTreeMap<Vec<u8>, Pairs>;

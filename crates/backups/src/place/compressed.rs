@@ -124,8 +124,9 @@ impl File for CompressedCopy {
 
 #[cfg(test)]
 mod tests {
+    use setstone_fakes::noise;
+
     use super::*;
-    use crate::env::simulated::noise;
     use crate::place::tests::OnDisk;
 
     #[tokio::test]

@@ -17,7 +17,7 @@ use super::keys::{Encrypting, Keys};
 use super::{Place, PlaceError, Places, Remedy};
 use crate::env::files::read_small;
 use crate::env::real_files::{read_input, shown_key_path};
-use crate::env::{Files, run_blocking, simulated};
+use crate::env::{Files, run_blocking};
 use crate::limits;
 
 /// First bytes of an encrypted file.
@@ -70,19 +70,19 @@ impl fmt::Debug for KeyFile {
 impl KeyFile {
     async fn read(self: &Arc<Self>, places: &Places) -> Result<Arc<Keys>, String> {
         let (file, files) = (self.clone(), places.files.clone());
+        let may_wait = places.tasks.has_threads();
         let read = run_blocking(&*places.tasks, move || {
             let unusable = |why| format!("the key file {} cannot be used: {why}", shown_key_path(&file.path));
-            file.parse(&*files).map(Arc::new).map_err(unusable)
+            file.parse(&*files, may_wait).map(Arc::new).map_err(unusable)
         });
         let read = timeout(limits::BACKUP_SILENCE, read).await.map_err(|_| "reading the key file hangs")?;
         read.map_err(|error| error.to_string())?
     }
 
-    /// Blocks.
-    fn parse(&self, files: &dyn Files) -> io::Result<Keys> {
+    /// Blocks. If it `may_wait` for the operating system, it reads a file or pipe of that, and not one of `files`.
+    fn parse(&self, files: &dyn Files, may_wait: bool) -> io::Result<Keys> {
         let (path, most) = (&self.path, limits::BACKUP_KEY_FILE_BYTES as u64);
-        let bytes =
-            if simulated::is_virtual() { read_small(files, path, most) } else { read_input(path, most) };
+        let bytes = if may_wait { read_input(path, most) } else { read_small(files, path, most) };
         let keys = Keys::parse(&bytes?).map_err(io::Error::other)?;
         if self.must_encrypt {
             keys.encrypt()?;

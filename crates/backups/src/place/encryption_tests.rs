@@ -1,7 +1,7 @@
 use age::secrecy::ExposeSecret as _;
+use setstone_fakes::noise;
 
 use super::*;
-use crate::env::simulated::noise;
 use crate::place::tests::{OnDisk, backup, place, save, whole};
 
 #[allow(deprecated)] // `age-keygen` writes these.

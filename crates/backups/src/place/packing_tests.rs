@@ -134,7 +134,7 @@ async fn a_stream_without_an_end_is_given_up_unless_it_begins_as_a_backup() {
 
 #[tokio::test]
 async fn zstd_is_unpacked_with_all_its_frames_unless_it_is_cut() {
-    let content = [backup(3 << 20), crate::env::simulated::noise(1, 3 << 20).into()].concat();
+    let content = [backup(3 << 20), setstone_fakes::noise(1, 3 << 20).into()].concat();
     let frames = [&content[..3], &content[3..]].map(|part| zstd::encode_all(part, 1).unwrap()).concat();
     let as_pzstd = [b"\x50\x2a\x4d\x18\x04\0\0\0size", &frames[..]].concat();
     for packed in [frames, as_pzstd] {

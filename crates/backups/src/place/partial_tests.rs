@@ -1,7 +1,8 @@
 use std::time::{Duration, SystemTime};
 
+use setstone_fakes::simulated_files::SimulatedFiles;
+
 use super::*;
-use crate::env::simulated_files::SimulatedFiles;
 use crate::identity::ClusterId;
 use crate::place::Remedy;
 use crate::place::local::Output;

@@ -3,10 +3,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use rustix::fs::{CWD, FileType, Mode, mknodat};
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
 
 use super::*;
 use crate::env::files::Open;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::limits;
 
 const FILE: &str = "/backups/a.snapshot";

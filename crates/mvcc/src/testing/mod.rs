@@ -1,7 +1,9 @@
 //! A state with an engine in memory, and the naive `model` of both, for the tests of this and of higher parts.
+//! `harness/fakes` includes these files, so they use only public items.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing, clippy::missing_panics_doc)]
 
 pub mod model;
+pub mod values;
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};

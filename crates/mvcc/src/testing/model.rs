@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::cluster_state::cluster::ClusterCommand;
+use crate::cluster::ClusterCommand;
 use crate::command::{
     Command, Compare, CompareResult, DeleteRange, Deleted, Operand, OperationResult, Outcome, Put, Range,
     RangeResult, Refusal, Reply, SortOrder, SortTarget, Txn, TxnOp, TxnResult,

@@ -8,9 +8,9 @@ use crate::command::{
     Command, Compact, Compare, CompareResult, DeleteRange, Operand, Put, Range, SortOrder, SortTarget, Txn,
     TxnOp,
 };
-use crate::env::simulated::noise;
-use crate::env::simulated::text as prose;
 use crate::lease::{Granted, LeaseCommand, MAX_TTL};
+use crate::testing::values::noise;
+use crate::testing::values::text as prose;
 
 /// Small revisions, so that they hit existing ones.
 const REVISIONS: std::ops::Range<i64> = -2..40;

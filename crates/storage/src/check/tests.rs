@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use setstone_fakes::simulated_files::Crash;
 
 use super::*;
-use crate::env::simulated_files::Crash;
 use crate::identity::ClusterId;
 use crate::log::{Entry, Log, Options};
 use crate::snapshot::{SnapshotHeader, Snapshots};

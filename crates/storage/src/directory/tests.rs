@@ -3,11 +3,11 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real files and threads are part of what is tested.
 
 use bytes::Bytes;
+use setstone_fakes::simulated_files::Crash;
 
 use super::*;
 use crate::env::files::Open;
 use crate::env::real_files::RealFiles;
-use crate::env::simulated_files::Crash;
 use crate::log::{Entry, Log, LogId, Options};
 use crate::replace_file;
 use crate::testing::World;

@@ -265,9 +265,10 @@ impl Engine for DividedEngine {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
+    use setstone_fakes::simulated_files::SimulatedFiles;
+
     use super::*;
     use crate::MemoryEngine;
-    use crate::env::simulated_files::SimulatedFiles;
 
     fn open(files: &SimulatedFiles, small: MemoryEngine) -> Result<(DividedEngine, Arc<MemoryEngine>)> {
         let small = Arc::new(small);

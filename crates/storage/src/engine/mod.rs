@@ -5,12 +5,11 @@
 //! durable except after a clean close, which [`state`] marks on disk. Calls block, briefly.
 //!
 //! * `pages`: the engine of the history; `sled`: that of everything else; `divided`: both as one
-//! * `memory`: an engine without files; `journal`: the one that replaces sled in a simulation
+//! * `memory`: an engine without files
 //! * `write_behind`: a write buffer in front of them, which makes large batches of small ones
 //! * `state`: the engine's directory; `offline`: reads it, or a snapshot, without changing a file
 
 mod divided;
-mod journal;
 mod memory;
 pub mod offline;
 mod pages;

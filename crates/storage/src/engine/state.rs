@@ -30,16 +30,32 @@ const START_BYTES: usize = 256;
 /// Size of sled's cache in bytes. It holds only small state.
 const SMALL_CACHE_BYTES: u64 = 1 << 20;
 
+/// Opens an engine for the small state in an existing directory. The engine writes only through the given files.
+pub type OpenSmall = fn(&dyn Files, &Path) -> Result<Arc<dyn Engine>>;
+
 /// The configured engine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug)]
 pub enum EngineKind {
     /// Pages and sled behind a write buffer. sled always uses the real file system, whatever [`Files`] is.
     Disk {
         /// Size of the cache of pages in bytes.
         cache_bytes: u64,
     },
+    /// The same with another engine in the place of sled.
+    Custom {
+        /// Size of the cache of pages in bytes.
+        cache_bytes: u64,
+        open_small: OpenSmall,
+    },
     /// An engine in memory, rebuilt at every start.
     Memory,
+}
+
+impl EngineKind {
+    /// Returns whether the engine keeps its content in files.
+    pub fn has_files(self) -> bool {
+        !matches!(self, Self::Memory)
+    }
 }
 
 /// An open engine.
@@ -103,20 +119,20 @@ fn open_state_on(
     directory: &Path,
     kind: EngineKind,
 ) -> Result<OpenedState> {
-    let EngineKind::Disk { cache_bytes } = kind else {
+    let (EngineKind::Disk { cache_bytes } | EngineKind::Custom { cache_bytes, .. }) = kind else {
         return Ok(OpenedState { engine: Arc::new(MemoryEngine::new()), clean: false, complete: false });
     };
     files.create_dir_all(directory)?;
     let clean = take_marker(&**files, directory)?;
     let complete = clean || is_known_whole(&**files, directory)?;
-    // The engine of a simulation writes through `files`, and needs no room in advance.
-    let reserve = reserve.filter(|_| !crate::env::simulated::is_virtual());
+    // Only sled needs room in advance, because it does not write through `files`.
+    let reserve = reserve.filter(|_| matches!(kind, EngineKind::Disk { .. }));
     let small = small_files(directory);
     if let Some(reserve) = reserve {
         // Nothing else of the member writes yet, so the room stays free.
         reserve.with_room(super::sled::room_to_open(&small), || ())?;
     }
-    let small = open_small(&**files, &small)?;
+    let small = open_small(&**files, tasks, &small, kind)?;
     let engine = DividedEngine::open(files.clone(), &pages_of(directory), cache_bytes, small)?;
     let engine = Box::new(engine.with_reserve(reserve.cloned()));
     let engine = Arc::new(WriteBehind::new(engine, Threshold::EngineWriteBytes.get(), tasks));
@@ -132,18 +148,26 @@ fn is_known_whole(files: &dyn Files, directory: &Path) -> io::Result<bool> {
 /// Notes that the open state is whole: all of it was read, or was known to be complete.
 pub fn note_whole(files: &dyn Files, directory: &Path, kind: EngineKind) -> io::Result<()> {
     match files.machine_start() {
-        Some(start) if matches!(kind, EngineKind::Disk { .. }) && !is_known_whole(files, directory)? => {
+        Some(start) if kind.has_files() && !is_known_whole(files, directory)? => {
             replace_file(files, &found_whole(directory), start.as_bytes())
         }
         _ => Ok(()),
     }
 }
 
-/// Opens the engine of the small state. sled cannot run in a simulation.
-fn open_small(files: &dyn Files, directory: &Path) -> Result<Arc<dyn Engine>> {
-    if crate::env::simulated::is_virtual() {
+/// Opens the engine of the small state.
+fn open_small(
+    files: &dyn Files,
+    tasks: &dyn Tasks,
+    directory: &Path,
+    kind: EngineKind,
+) -> Result<Arc<dyn Engine>> {
+    if let EngineKind::Custom { open_small, .. } = kind {
         files.create_dir_all(directory)?;
-        return Ok(Arc::new(super::journal::JournalEngine::open(files, directory)?));
+        return open_small(files, directory);
+    }
+    if !tasks.has_threads() {
+        return Err(io::Error::other("sled needs threads and real files; choose another engine").into());
     }
     Ok(Arc::new(SledEngine::open(directory, SMALL_CACHE_BYTES)?))
 }
@@ -170,7 +194,7 @@ fn take_marker(files: &dyn Files, directory: &Path) -> io::Result<bool> {
 /// Closes the engine and marks its files as cleanly closed.
 pub fn close_state(files: &dyn Files, directory: &Path, kind: EngineKind, engine: &dyn Engine) -> Result<()> {
     engine.close()?;
-    if matches!(kind, EngineKind::Disk { .. }) {
+    if kind.has_files() {
         sync_tree(files, directory)?;
         files.sync_dir(parent_of(directory))?;
         replace_file(files, &marker(directory), MARKER)?;

@@ -28,7 +28,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::{Batch, Engine, EngineError, Note, Pairs, Result, RoundCost};
-use crate::env::{Tasks, Work, simulated, workers};
+use crate::env::{Tasks, Work, workers};
 use crate::limits::Threshold;
 
 /// Estimated memory for each change besides its key and value: the map node and two allocations.
@@ -51,6 +51,8 @@ struct Shared {
     engine: Box<dyn Engine>,
     /// Size in bytes at which a table is frozen.
     limit: usize,
+    /// Whether the writer has a thread of its own.
+    has_thread: bool,
     tables: Mutex<Tables>,
     /// Signalled when the frozen table has been written, or never will be.
     written: Condvar,
@@ -224,12 +226,12 @@ impl Shared {
         }
     }
 
-    /// Waits until the writer has ended a step. A simulation has only one thread, so there the caller does the step.
+    /// Waits until the writer has ended a step. If the writer has no thread, the caller does the step.
     fn wait_for_writer(&self, tables: &mut MutexGuard<'_, Tables>) {
-        if simulated::is_virtual() {
-            MutexGuard::unlocked(tables, || self.write_frozen());
-        } else {
+        if self.has_thread {
             workers::may_block(|| self.written.wait(tables));
+        } else {
+            MutexGuard::unlocked(tables, || self.write_frozen());
         }
     }
 
@@ -300,6 +302,7 @@ impl WriteBehind {
             engine,
             // An empty table is never full.
             limit: limit.max(1),
+            has_thread: tasks.has_threads(),
             tables: Mutex::default(),
             written: Condvar::new(),
             room: Notify::new(),

@@ -1,7 +1,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
+
 use super::*;
 use crate::env::files::{File, Lock, Space};
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 
 /// The simulated disk, whose files give a few bytes at a time: short reads are allowed.
 #[derive(Debug, Clone)]

@@ -15,7 +15,7 @@ use super::format::{self, HEADER_BYTES, RECORD_HEADER_BYTES, State};
 use super::times::Stopwatch;
 use super::{Done, Entry, LogId, Observer, Stats, Vote};
 use crate::env::File;
-use crate::env::simulated::{self, Seen};
+use crate::env::observer::{self, Seen};
 use crate::limits;
 
 /// Term and position of one entry. Until the entry is written, the slot names the append call instead of a
@@ -335,7 +335,7 @@ impl Memory {
         {
             self.cache_bytes -= entry.payload.len();
         }
-        simulated::tell(|| {
+        observer::tell(|| {
             let durable = self.cache.iter().take_while(|entry| entry.id.index < self.durable_end);
             let held = durable.map(|entry| entry.payload.len() as u64).sum();
             Seen::Holds { what: "bytes of entries that are on disk", held, limit: self.cache_limit as u64 }

@@ -1,7 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
+use setstone_fakes::simulated_files::SimulatedFiles;
+
 use super::*;
-use crate::env::simulated_files::SimulatedFiles;
 
 const MIB: u64 = 1 << 20;
 

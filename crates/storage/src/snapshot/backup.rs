@@ -84,10 +84,10 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
+    use setstone_fakes::simulated_files::SimulatedFiles;
 
     use super::*;
     use crate::LogId;
-    use crate::env::simulated_files::SimulatedFiles;
     use crate::identity::ClusterId;
     use crate::snapshot::{SnapshotHeader, Snapshots};
 

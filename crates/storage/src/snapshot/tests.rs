@@ -1,9 +1,10 @@
 //! Snapshots on a disk that loses what was not synced.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
+
 use super::*;
 use crate::env::real_files::RealFiles;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::limits;
 use crate::testing::World;
 

@@ -1,7 +1,7 @@
 //! The sizes at which the code takes another path to the same result: a block splits, a step ends, a list is read twice.
 //!
 //! A small store reaches few of them. So a test or a simulation may pass in a tiny value for each (`Thresholds`), and the
-//! comparisons note which ones were crossed (`docs/simulation.md`). No setting and no feature changes them.
+//! comparisons note which ones were crossed (`docs/simulation.md`). No setting changes them, and in a release they are constants.
 
 pub mod varied;
 

@@ -1,7 +1,7 @@
 //! Keys and values of a load. The same seed gives the same keys and values.
 
 use bytes::Bytes;
-use setstone_env::simulated::mix;
+use setstone_types::hash::mix;
 
 use super::options::Plan;
 

@@ -1,14 +1,11 @@
 //! The subcommands of the test tools.
 //!
 //! * `playground`: a StatefulSet on this machine
-//! * `simulate`: seeds of the simulator (feature `simulation`)
 //! * `fuzzing`: no subcommand; what this program runs when it is built as a fuzzer
 
 #[cfg(all(feature = "simulation", any(test, fuzzing)))]
 mod fuzzing;
 mod playground;
-#[cfg(feature = "simulation")]
-mod simulate;
 
 use std::io::Write;
 
@@ -18,11 +15,8 @@ use crate::Tool;
 use crate::exit::{Exit, Failure};
 
 /// All subcommands of the test tools.
-pub(crate) const TOOLS: &[Tool] = &[
-    Tool { name: "playground", arguments: playground::Arguments::augment_args, run: run_playground },
-    #[cfg(feature = "simulation")]
-    Tool { name: "simulate", arguments: simulate::Arguments::augment_args, run: run_simulate },
-];
+pub(crate) const TOOLS: &[Tool] =
+    &[Tool { name: "playground", arguments: playground::Arguments::augment_args, run: run_playground }];
 
 fn parsed<A: FromArgMatches>(matches: &ArgMatches) -> Result<A, Failure> {
     A::from_arg_matches(matches).map_err(|error| Failure::usage(error.to_string()))
@@ -36,9 +30,4 @@ fn run_playground(matches: &ArgMatches, _: &mut dyn Write) -> Result<Exit, Failu
         .block_on(playground::run(arguments))
         .map(|()| Exit::Ok)
         .map_err(|error| Failure::new(Exit::Failed, error.to_string()))
-}
-
-#[cfg(feature = "simulation")]
-fn run_simulate(matches: &ArgMatches, out: &mut dyn Write) -> Result<Exit, Failure> {
-    simulate::run(&parsed(matches)?, out)
 }

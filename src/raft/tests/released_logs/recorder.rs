@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use harness::waiting::{soon, until};
 use prost::Message as _;
+use setstone_fakes::store::{Memory, Store};
 use tonic::transport::Channel;
 
 use super::recording::{After, Recorded, Recording, SmallState, essence};
@@ -17,7 +18,6 @@ use super::script::Script;
 use crate::env::real_files::RealFiles;
 use crate::identity::NodeId;
 use crate::mvcc::State;
-use crate::mvcc::testing::{Memory, Store};
 use crate::proto::digests::{RecentRequest, digests_client::DigestsClient};
 use crate::proto::log;
 use crate::proto::peer::{self, raft_client::RaftClient, reply::Outcome};

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use harness::Dice;
+use setstone_fakes::store::Store;
 
 use super::writes::{Draw, ROWS};
 use crate::mvcc::alarm::AlarmCommand;
@@ -11,7 +12,6 @@ use crate::mvcc::auth::Principal;
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::{Command, DeleteRange, Put, Request};
 use crate::mvcc::restore::{RestoreCommand, RestoreMode};
-use crate::mvcc::testing::Store;
 use crate::raft::codec::{Outbound, Stamp};
 
 pub(super) struct Script {

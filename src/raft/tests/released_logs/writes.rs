@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use harness::{Dice, noise, prose};
+use setstone_fakes::store::Store;
 
 use crate::mvcc::command::{
     Command, Compact, Compare, CompareResult, DeleteRange, Operand, Put, Range, SortOrder, SortTarget, Txn,
@@ -10,7 +11,6 @@ use crate::mvcc::command::{
 };
 use crate::mvcc::lease::{Granted, LeaseCommand};
 use crate::mvcc::prefix_limits::{Amount, Limit, LimitCommand};
-use crate::mvcc::testing::Store;
 use crate::mvcc::{KeyValue, check};
 
 /// Prefixes of the rows, in ascending order.

@@ -130,8 +130,8 @@ fn a_piece_that_is_damaged_renamed_or_of_another_history_is_refused() {
 
 #[test]
 fn compressed_changes_are_read_in_bounded_portions() {
-    use crate::env::simulated::noise;
-    use crate::env::simulated::text;
+    use setstone_fakes::noise;
+    use setstone_fakes::text;
     let name = pieces(chain(A, 100, 10), 1, 0, &[10, 14])[0];
     let value = |number| if number < 30 { noise(number, 12_000) } else { text(number, 12_000) };
     let change =

@@ -118,10 +118,11 @@ mod tests {
 
     use std::path::Path;
 
+    use setstone_fakes::simulated_files::SimulatedFiles;
+
     use super::*;
     use crate::engine::pages::files::{Appender, content};
     use crate::env::Files;
-    use crate::env::simulated_files::SimulatedFiles;
 
     /// Returns a file with pages, and where they are.
     fn pages(length: usize) -> (Used, Vec<PageAddress>) {

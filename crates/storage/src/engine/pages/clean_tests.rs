@@ -1,7 +1,8 @@
 #![allow(clippy::unwrap_used)]
 
+use setstone_fakes::simulated_files::SimulatedFiles;
+
 use super::*;
-use crate::env::simulated_files::SimulatedFiles;
 
 const RECORDS: u32 = 24_000;
 const RECORD_BYTES: usize = 2_000;

@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
+use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::*;
 use crate::engine::tests::scan;
 use crate::env::files::Open;
 use crate::env::real_files::RealFiles;
-use crate::env::simulated_files::SimulatedFiles;
 
 type Model = BTreeMap<Bytes, Bytes>;
 

@@ -13,9 +13,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use setstone_fakes::simulated_files::Crash;
 
 use super::*;
-use crate::env::simulated_files::Crash;
 use crate::env::{Files, Tasks, Work};
 use crate::testing::{Manual, World, real};
 

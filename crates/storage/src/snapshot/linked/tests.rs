@@ -4,11 +4,12 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
+
 use super::*;
 use crate::engine::state::{EngineKind, close_state};
 use crate::engine::{Batch, Engine, PageStore};
 use crate::env::files::Open;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::identity::ClusterId;
 use crate::snapshot::Outgoing;
 use crate::testing::World;

@@ -3,13 +3,14 @@
 
 use std::ops::ControlFlow;
 
+use setstone_fakes::simulated_files::{Crash, SimulatedFiles};
+
 use super::super::linked::tests::{engine, open, read};
 use super::super::{Arrival, Form};
 use super::*;
 use crate::LogId;
 use crate::engine::{Batch, Engine as _};
 use crate::env::Files as _;
-use crate::env::simulated_files::{Crash, SimulatedFiles};
 use crate::identity::ClusterId;
 
 fn disk(seed: u64) -> SimulatedFiles {

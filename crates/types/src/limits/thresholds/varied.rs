@@ -10,8 +10,14 @@ use crate::hash::{digest, mix};
 
 const COUNT: usize = TABLE.len();
 
-/// Whether any thread has entered thresholds. The product never does, so it reads only this.
+/// Whether any thread has entered thresholds. The product never does.
 static IS_VARIED: AtomicBool = AtomicBool::new(false);
+
+/// Returns false in a release, whose thresholds are therefore constants.
+#[inline]
+fn is_varied() -> bool {
+    crate::IS_TEST_BUILD && IS_VARIED.load(Ordering::Relaxed)
+}
 
 thread_local! {
     static TINY: [Cell<Option<usize>>; COUNT] = const { [const { Cell::new(None) }; COUNT] };
@@ -30,7 +36,7 @@ impl Threshold {
     /// Returns the size on this thread.
     #[inline]
     pub fn get(self) -> usize {
-        if IS_VARIED.load(Ordering::Relaxed) { self.varied() } else { self.real() }
+        if is_varied() { self.varied() } else { self.real() }
     }
 
     #[cold]
@@ -41,7 +47,7 @@ impl Threshold {
     /// Notes that the code takes the path beyond this size, if a condition holds. The product does not evaluate it.
     #[inline]
     pub fn note_crossed_if(self, is_crossed: impl FnOnce() -> bool) {
-        if IS_VARIED.load(Ordering::Relaxed) && is_crossed() {
+        if is_varied() && is_crossed() {
             IS_CROSSED.with(|all| all[self as usize].set(true));
         }
     }
@@ -74,8 +80,12 @@ impl Thresholds {
     }
 
     /// Gives this thread the values, until the result is dropped.
+    ///
+    /// # Panics
+    /// In an optimized build without the feature `simulation`, where it would have no effect.
     pub fn enter(&self) -> EnteredThresholds {
         IS_VARIED.store(true, Ordering::Relaxed);
+        assert!(is_varied(), "thresholds vary only with debug assertions, or with the feature `simulation`");
         self.store();
         IS_CROSSED.with(|all| all.iter().for_each(|is_crossed| is_crossed.set(false)));
         EnteredThresholds
