@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use setstone_types::invariant;
 use tokio::sync::oneshot;
 
 /// Grants turns while the cost of those that are held is below a capacity.
@@ -112,6 +113,7 @@ impl Queue {
     /// Grants a turn at once, or adds a waiting request.
     fn enter(&mut self, asker: Asker, cost: usize) -> State {
         if self.held < self.capacity {
+            invariant!(self.ready.is_empty(), "a request waits for a turn that is free");
             self.held += cost;
             return State::Granted(self.round);
         }
@@ -186,6 +188,7 @@ impl Drop for Turn {
             }
         };
         if round == Some(queue.round) {
+            invariant!(self.cost <= queue.held, "a queue has not counted a turn");
             queue.held -= self.cost;
             queue.grant();
         }
@@ -262,5 +265,20 @@ mod tests {
         assert_eq!(queue.0.lock().held, 3);
         drop(next);
         assert_eq!(queue.0.lock().held, 0);
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a request waits")]
+    fn a_request_that_was_not_woken_is_seen() {
+        let mut queue = Queue { capacity: 1, ..Queue::default() };
+        let _states = [1, 2].map(|connection| queue.enter(of(connection), 1));
+        queue.held = 0;
+        queue.enter(of(3), 1);
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a queue has not counted")]
+    fn a_turn_that_was_not_granted_is_seen() {
+        drop(Turn { queue: FairQueue::new(1).0, cost: 1, state: State::Granted(0) });
     }
 }

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use setstone_types::invariant;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -283,7 +284,8 @@ impl Charge {
         let counts =
             [&self.accounts.of(self.usage).held, &memory.used].into_iter().chain(lasting).chain(of_user);
         for count in counts.filter(|_| bytes != before) {
-            count.fetch_add(bytes.wrapping_sub(before), SeqCst);
+            let counted = count.fetch_add(bytes.wrapping_sub(before), SeqCst);
+            invariant!(before <= counted, "the budget counts {counted} bytes, but one charge has {before}");
         }
         if bytes < before && memory.waiting.load(SeqCst) > 0 {
             memory.released.notify_waiters();

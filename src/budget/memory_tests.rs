@@ -162,3 +162,11 @@ fn a_user_is_alone_again_after_a_call_of_root_through_its_proxy() {
     assert!(call("root").is_tenant());
     assert!(!call("app").is_tenant());
 }
+
+#[test]
+#[should_panic(expected = "broken invariant: the budget counts 5 bytes, but one charge has 9")]
+fn memory_that_is_released_twice_is_seen() {
+    let mut charge = Budget::new(MIB).share().charge(Passing(Calls), 5);
+    charge.bytes = 9;
+    drop(charge);
+}

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use setstone_types::invariant;
 
 use super::fair_queue::Asker;
 
@@ -58,6 +59,7 @@ impl Drop for Slot {
     fn drop(&mut self) {
         let mut held = self.held.lock();
         for holder in &self.holders {
+            invariant!(held.contains_key(holder), "a pool has not counted a place");
             match held.get_mut(holder) {
                 Some(count @ 2..) => *count -= 1,
                 _ => drop(held.remove(holder)),
@@ -83,5 +85,13 @@ mod tests {
         assert_eq!(others.last().map(Vec::len), Some(1));
         drop((flood, others));
         assert!(pool.held.lock().is_empty());
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a pool has not counted")]
+    fn a_place_that_is_released_twice_is_seen() {
+        let slot = Pool::giving(1).take(Asker { user: 0, connection: 0 }).unwrap();
+        drop(Slot { held: slot.held.clone(), holders: slot.holders });
+        drop(slot);
     }
 }

@@ -3,6 +3,7 @@
 //!
 //! * `hash`, `random`: small hash functions; the source from which ids are drawn
 //! * `identity`: ids, levels and memberships
+//! * `invariant`: the macro that states what must hold inside a part
 //! * `limits`: the limits with their reasons, and the thresholds
 //! * `mvcc`: requests, results and refusals, the checks of their form, and the transactions of queues
 
@@ -12,6 +13,7 @@
 pub mod hash;
 #[allow(missing_docs)]
 pub mod identity;
+pub mod invariant;
 #[allow(missing_docs)]
 pub mod limits;
 pub mod mvcc;

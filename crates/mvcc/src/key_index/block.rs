@@ -3,6 +3,8 @@
 //! Most keys of Kubernetes are on the heap, so each step of a binary search would miss the processor's cache twice.
 //! A block therefore has a tag for each key, one byte of its hash, and a lookup compares only the keys with its tag.
 
+use setstone_types::invariant;
+
 use super::key::Key;
 use crate::limits::Threshold;
 
@@ -122,6 +124,7 @@ impl<V: Counted> Block<V> {
             moved.rotate_right(1);
         }
         self.set_tags(place, &[tag(key)]);
+        self.check_around(place);
     }
 
     /// Removes `key` and returns its value.
@@ -144,9 +147,19 @@ impl<V: Counted> Block<V> {
 
     /// Adds the entries of a block whose keys are above all others.
     pub(crate) fn extend(&mut self, upper: Self) {
-        self.set_tags(self.entries.len(), &upper.tags);
+        let joint = self.entries.len();
+        self.set_tags(joint, &upper.tags);
         self.entries.extend(upper.entries);
         self.summary.add(upper.summary);
+        self.check_around(joint);
+    }
+
+    /// Checks that each entry has a tag, and that the one at `place` lies between its neighbours.
+    fn check_around(&self, place: usize) {
+        invariant!(self.len() <= FULL, "a block of the key index has {} keys", self.len());
+        let near = self.entries.iter().skip(place.saturating_sub(1)).take(3);
+        let is_sorted = near.is_sorted_by(|(one, _), (next, _)| one.as_slice() < next.as_slice());
+        invariant!(is_sorted, "a block of the key index is out of order");
     }
 
     fn set_tags(&mut self, from: usize, tags: &[u8]) {
@@ -203,6 +216,27 @@ mod tests {
         assert_eq!(block.remove(&keys[7]), Some(7));
         for (value, key) in keys.iter().enumerate() {
             assert_eq!(block.get(key), (value != 7 && value != FULL).then_some(&value));
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a block of the key index is out of order")]
+    fn a_key_at_a_wrong_place_is_seen() {
+        Block::of(b"a", 0_usize).insert(0, b"b", 1);
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a block of the key index is out of order")]
+    fn blocks_that_overlap_are_seen() {
+        Block::of(b"a", 0_usize).extend(Block::of(b"a", 1));
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a block of the key index has 65 keys")]
+    fn a_key_without_a_tag_is_seen() {
+        let mut block = Block::of(&[0], 0_usize);
+        for place in 1..=FULL {
+            block.insert(place, &[place as u8], place);
         }
     }
 }

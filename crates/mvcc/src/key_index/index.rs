@@ -2,6 +2,7 @@
 
 use std::ops::{Bound, RangeBounds};
 
+use setstone_types::invariant;
 use setstone_types::mvcc::prefix_end;
 
 use super::blocks::Blocks;
@@ -76,6 +77,8 @@ impl Live {
             self.bytes += (key.len() + size) as u64;
         }
         if let Some(size) = before {
+            let is_counted = self.keys > 0 && self.bytes >= (key.len() + size) as u64;
+            invariant!(is_counted, "the key index has not counted a key that it has");
             self.keys -= 1;
             self.bytes -= (key.len() + size) as u64;
         }
@@ -313,5 +316,19 @@ impl Index {
         if self.map.update(key, trim) == Some(false) {
             self.map.remove(key);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the key index has not counted")]
+    fn a_key_that_the_sums_lack_is_seen() {
+        let mut index = Index::default();
+        index.map.insert(b"k", Versions::live(Revision::new(2, 0), 9, 2, 1));
+        index.live.memory = u64::MAX;
+        index.delete(b"k", Revision::new(3, 0));
     }
 }

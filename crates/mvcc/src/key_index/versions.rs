@@ -8,6 +8,7 @@
 mod copied;
 mod memory;
 
+use setstone_types::invariant;
 use smallvec::SmallVec;
 use thin_vec::ThinVec;
 
@@ -255,8 +256,22 @@ impl Versions {
         once.into_iter().chain(slots)
     }
 
+    fn newest(&self) -> Option<Revision> {
+        match self {
+            Self::Once { main, sub, size } => Some(Slot::of_once(*main, *sub, *size).revision()),
+            Self::Many { generations, .. } => {
+                generations.current.revisions.last().map(|slot| slot.revision())
+            }
+        }
+    }
+
     /// Adds a write at a revision above all others. Returns the create revision and the version.
     pub(crate) fn put(&mut self, revision: Revision, size: usize) -> (i64, i64) {
+        invariant!(
+            self.newest() < Some(revision),
+            "a key has a later write than that of revision {}",
+            revision.main
+        );
         let slot = Slot::new(revision, size);
         match self {
             Self::Once { main, sub, size } => {
@@ -378,5 +393,11 @@ mod tests {
             versions.put(Revision::new(3, 0), 5);
             assert!(versions.kept_sizes(2).eq([size, 5]));
         }
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a key has a later write")]
+    fn a_write_at_a_revision_that_the_key_has_is_seen() {
+        Versions::live(Revision::new(2, 0), 9, 2, 1).put(Revision::new(2, 0), 9);
     }
 }

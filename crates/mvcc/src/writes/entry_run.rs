@@ -117,7 +117,7 @@ impl EntryRun<'_> {
     pub(super) fn delete_key(&mut self, key: Bytes) {
         let revision = self.next_revision();
         let has_existed = self.state.index.delete(&key, revision);
-        debug_assert!(has_existed, "a tombstone without its key");
+        setstone_types::invariant!(has_existed, "a tombstone without its key");
         self.pending.push(Entry { revision, tombstone: true, key, ..Entry::default() });
     }
 

@@ -180,7 +180,7 @@ impl EntryRun<'_> {
         let Change { revision, ref key, .. } = *change;
         if change.tombstone {
             let has_existed = self.state.index.delete(key, revision);
-            debug_assert!(has_existed, "a tombstone without its key");
+            setstone_types::invariant!(has_existed, "a tombstone without its key");
         } else {
             self.state.index.put(key, revision, change.value.len());
         }

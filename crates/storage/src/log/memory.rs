@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use setstone_types::invariant;
 use tokio::sync::{Notify, watch};
 
 use super::format::{self, HEADER_BYTES, RECORD_HEADER_BYTES, State};
@@ -183,6 +184,29 @@ impl Memory {
         self.first + self.slots.len() as u64
     }
 
+    /// Checks that the slots, the cache and the ids describe the same entries. It looks only at their ends.
+    fn check(&self) {
+        let end = self.end();
+        let last_slot = self.slots.back().map(|slot| LogId { term: slot.term, index: end - 1 });
+        invariant!(
+            last_slot.is_none() || last_slot == self.state.last,
+            "the last slot is not the last entry"
+        );
+        let is_after_purge = self.state.purged.is_none_or(|purged| purged.index < self.first);
+        invariant!(last_slot.is_none() || is_after_purge, "the log has a slot of a purged entry");
+        invariant!(
+            self.durable_end <= end,
+            "the log ends at {end}, but is durable up to {}",
+            self.durable_end
+        );
+        let ends_alike = self.cache.back().is_none_or(|entry| Some(entry.id) == last_slot);
+        invariant!(ends_alike && self.cache.len() <= self.slots.len(), "the log's cache is not its end");
+        invariant!(
+            self.cache_bytes == 0 || !self.cache.is_empty(),
+            "the log's cache is empty, but counts bytes"
+        );
+    }
+
     pub(super) fn first_last(&self) -> Option<(u64, u64)> {
         if self.slots.is_empty() { None } else { Some((self.first, self.end() - 1)) }
     }
@@ -266,6 +290,7 @@ impl Memory {
             self.cache.push_back(entry.clone());
             self.state.last = Some(entry.id);
         }
+        self.check();
         self.calls
     }
 
@@ -288,6 +313,7 @@ impl Memory {
         }
         self.state.last = last;
         self.durable_end = self.durable_end.min(keep);
+        self.check();
         Ok(Operation::Truncate(last))
     }
 
@@ -308,6 +334,7 @@ impl Memory {
             }
             self.durable_end = self.durable_end.max(upto.index + 1);
         }
+        self.check();
         Operation::Purge(self.state.purged.unwrap_or(upto))
     }
 
@@ -335,6 +362,7 @@ impl Memory {
         {
             self.cache_bytes -= entry.payload.len();
         }
+        self.check();
         observer::tell(|| {
             let durable = self.cache.iter().take_while(|entry| entry.id.index < self.durable_end);
             let held = durable.map(|entry| entry.payload.len() as u64).sum();
@@ -478,4 +506,55 @@ fn read_run(salt: u32, run: &[OnDisk], entries: &mut Vec<Entry>) -> io::Result<(
         entries.push(Entry { id: place.id, payload });
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_three_entries() -> Memory {
+        let mut memory = Memory::new(State::default(), 0, VecDeque::new(), 100);
+        let entries = [1, 2, 3].map(|index| Entry { id: LogId { term: 1, index }, payload: "entry".into() });
+        memory.append(&entries, 0);
+        memory
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the last slot")]
+    fn a_gap_is_seen() {
+        let mut memory = with_three_entries();
+        memory.append(&[Entry { id: LogId { term: 1, index: 5 }, payload: Bytes::new() }], 0);
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the log has a slot of a purged")]
+    fn a_purge_that_leaves_its_entries_is_seen() {
+        let mut memory = with_three_entries();
+        memory.state.purged = Some(LogId { term: 1, index: 2 });
+        memory.advance();
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the log ends at 4")]
+    fn a_durable_entry_that_does_not_exist_is_seen() {
+        let mut memory = with_three_entries();
+        memory.durable_end = 5;
+        memory.advance();
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the log's cache is not")]
+    fn a_cache_without_the_last_entry_is_seen() {
+        let mut memory = with_three_entries();
+        memory.cache.pop_back();
+        memory.advance();
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the log's cache is empty")]
+    fn bytes_that_the_cache_counts_twice_are_seen() {
+        let mut memory = with_three_entries();
+        memory.cache_bytes += 5;
+        memory.purge(LogId { term: 1, index: 3 });
+    }
 }

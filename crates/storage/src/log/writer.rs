@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
+use setstone_types::invariant;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -372,6 +373,7 @@ impl Writer {
             memory.place(staged.index, staged.call, self.sequence, offset, staged.length);
             freed += (staged.length as usize).next_multiple_of(8);
         }
+        invariant!(freed <= memory.queue_bytes, "the log wrote {freed} bytes of {}", memory.queue_bytes);
         memory.queue_bytes = memory.queue_bytes.saturating_sub(freed);
         if let Some(segment) = memory.segments.get_mut(&self.sequence) {
             segment.used = self.position + used;

@@ -43,6 +43,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard, RwLock};
+use setstone_types::invariant;
 
 use self::ahead::Ahead;
 use self::cache::Cache;
@@ -346,6 +347,7 @@ impl PageStore {
     /// Notes that from now on an open names `commit`, or a later one.
     pub fn settle(&self, commit: u64) {
         if let Some(writer) = &mut *self.writer.lock() {
+            invariant!(commit <= writer.commit, "the pages settle at commit {commit} of {}", writer.commit);
             writer.settled = commit;
             writer.remove_unused(&*self.files, &self.directory);
         }
@@ -362,6 +364,7 @@ impl PageStore {
             };
             merge::merge(&tree, &read, changes, &mut writer.appender)?
         };
+        invariant!(edits.added.is_sorted_by(|(one, _), (next, _)| one < next), "new pages are out of order");
         edits.removed.append(&mut writer.removed);
         let changed = self.tree.read().files_of(&edits.removed);
         self.apply(writer, edits)?;

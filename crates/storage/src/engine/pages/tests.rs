@@ -447,3 +447,16 @@ fn keys_that_were_read_in_order_are_cached_reads_afterwards() {
         assert_eq!(store.cached_floor(Bound::Included(&key)).ok(), Some(found));
     }
 }
+
+#[test]
+#[should_panic(expected = "broken invariant: the pages settle at commit 1 of 0")]
+fn a_commit_that_settles_before_it_is_written_is_seen() {
+    open(&SimulatedFiles::new(1)).settle(1);
+}
+
+#[test]
+#[should_panic(expected = "broken invariant: new pages are out of order")]
+fn two_pages_with_the_same_first_key_are_seen() {
+    let record = (key(1), Bytes::from(vec![0; Threshold::PageBytes.get()]));
+    open(&SimulatedFiles::new(1)).write(Batch { puts: vec![record; 2], deletes: Vec::new() }).unwrap();
+}

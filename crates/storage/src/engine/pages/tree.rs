@@ -5,6 +5,8 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use setstone_types::invariant;
+
 use super::files::PageAddress;
 use super::sizes::file_bytes;
 use crate::env::files::File;
@@ -103,7 +105,10 @@ impl Tree {
 
     /// Adds a page, or moves it.
     fn add(&mut self, first: First, place: PageAddress) {
-        if let Some(file) = self.files.get_mut(&place.file) {
+        let file = self.files.get_mut(&place.file);
+        let is_inside = file.as_ref().is_some_and(|file| place.offset + place.frame() <= file.total);
+        invariant!(is_inside, "a new page lies outside of the file {}", place.file);
+        if let Some(file) = file {
             file.live += place.frame();
         }
         if let Some(before) = self.pages.insert(first, place) {
@@ -113,6 +118,7 @@ impl Tree {
 
     fn leave(&mut self, place: PageAddress) {
         if let Some(file) = self.files.get_mut(&place.file) {
+            invariant!(place.frame() <= file.live, "the file {} has not counted its page", place.file);
             file.live = file.live.saturating_sub(place.frame());
         }
     }
@@ -161,5 +167,34 @@ impl Tree {
     /// takes a store over its quota.
     pub(super) fn size(&self) -> u64 {
         self.files.values().map(|file| file.total).sum::<u64>().saturating_sub(self.moved.values().sum())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::files::{Files as _, Open};
+    use crate::env::memory_files::MemoryFiles;
+
+    fn with_file() -> Tree {
+        let file = MemoryFiles::default().open("/1".as_ref(), Open::Create).unwrap();
+        let used = Used { file: file.into(), total: 100, live: 0 };
+        Tree { files: [(1, used)].into(), ..Tree::default() }
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: a new page lies outside")]
+    fn a_page_behind_the_end_of_its_file_is_seen() {
+        with_file().add([1].into(), PageAddress { offset: 90, file: 1, length: 10 });
+    }
+
+    #[test]
+    #[should_panic(expected = "broken invariant: the file 1 has not counted")]
+    fn a_page_that_leaves_twice_is_seen() {
+        let mut tree = with_file();
+        let place = PageAddress { offset: 0, file: 1, length: 10 };
+        tree.add([1].into(), place);
+        tree.leave(place);
+        tree.leave(place);
     }
 }
