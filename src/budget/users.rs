@@ -1,4 +1,6 @@
 //! The users that have connections. All connections of one share its turns and its memory.
+//!
+//! Without authentication, the name in a certificate is known only while it is connected.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

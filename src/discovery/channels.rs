@@ -2,6 +2,9 @@
 //! resolves the peer's address again at each connect. So a channel can be kept for the life of the process.
 //!
 //! Heartbeats have a connection of their own, and so have snapshots, so that neither waits behind data.
+//!
+//! HTTP/2 pings only after a silence, and updates a window only when half is used, so a write needs few
+//! packets.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,5 +1,9 @@
 //! Keeps the history's part of the indexes below `--history-memory` (docs/design/quota.md). `memory` runs it. Unlike the
 //! room of the indexes, this bound yields to the changes that backups or a standby still need.
+//!
+//! A history that is above the bound already, as after an upgrade, may grow by a quarter of it before writes
+//! wait. A copier reports what its standby has applied, not what it has read, because its backlog ends with
+//! it. Opening a feed counts as a report.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

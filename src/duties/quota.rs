@@ -1,6 +1,8 @@
 //! Keeps the store below its quota, with `--compact-near-quota` (docs/design/quota.md). The leader compacts old
 //! history and disarms the quota's alarm. A follower compacts only for a write that waits on it. Every member
 //! defragments its own files. [`super::quota_plan`] decides.
+//!
+//! A survey that fails, or that another compaction overtakes, decides nothing.
 
 use std::sync::Arc;
 use std::time::Duration;

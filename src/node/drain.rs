@@ -1,4 +1,7 @@
 //! Lets the clients of a member go, before it stops or is removed (`docs/design/connections.md`).
+//!
+//! Before a removal, the leader asks no silent member to drain, but a new leader gives it one timeout to
+//! answer.
 
 use std::sync::Arc;
 use std::time::Duration;

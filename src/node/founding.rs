@@ -1,5 +1,8 @@
 //! What the lowest founder checks before a first bootstrap: its protection, the folder of its backups, and its seed
 //! (docs/design/start.md). `protection` and `backup_rule` decide.
+//!
+//! Once all founders have answered, the folder is listed again and again until the cluster exists. The list
+//! also tells a seed above which revision it must jump.
 
 use std::pin::pin;
 use std::sync::Arc;

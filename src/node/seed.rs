@@ -1,5 +1,8 @@
 //! The backup that a new cluster starts from. The founder fetches and checks it before it founds the cluster, so that
 //! a missing or damaged one founds nothing.
+//!
+//! The SHA-256 and the content are checked in separate passes, because the first follows the order of the
+//! file, and the second that of its tree.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! A pass reads the whole history, and all members begin it at the same entry. At full speed it holds the lock of the
 //! state and a worker nearly all the time, so a write waits for it at each of its stages.
+//!
+//! A pass stops pausing from three quarters of the quota, or when the volume has no room for a restore. A
+//! client's defragmentation ends the pauses too, and waits up to 2 s for the pass.
 
 use std::time::Duration;
 

@@ -74,8 +74,7 @@ pub struct Consensus {
     state_switch: StopSwitch,
 }
 
-/// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the measurements behind
-/// them.
+/// The settings of openraft. Section "Consensus" of `docs/design/write.md` gives the reasons for them.
 fn raft_config(mine: &Sender, tuning: &Tuning) -> Result<Config, StartError> {
     let millis = |duration: std::time::Duration| duration.as_millis() as u64;
     // openraft gives a heartbeat three quarters of its interval, and a vote the minimum election timeout.

@@ -1,4 +1,7 @@
 //! The row of a periodic task. The task must keep proving its success; a row that gets no report becomes late.
+//!
+//! A round without work makes the duty due later, but is no success. A step without reports, such as a
+//! snapshot, gets another second for each 16 MiB of the store.
 
 use std::fmt::Display;
 use std::sync::Arc;

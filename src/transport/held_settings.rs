@@ -1,5 +1,7 @@
 //! When a new HTTP/2 connection gets its settings from a member that sends its clients away
 //! (`docs/design/connections.md`). gRPC's libraries use a connection only after them.
+//!
+//! A connection that waits for them counts toward the limits of its port and its address.
 
 use std::sync::Arc;
 use std::time::Duration;

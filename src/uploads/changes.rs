@@ -1,5 +1,8 @@
 //! The leader uploads the changes between full backups (docs/design/changes.md). It reads them from the history, so no
 //! write waits for it.
+//!
+//! A piece ends at a change of users. A new leader that cannot reach the folder takes the last uploaded
+//! revision from its predecessor's report.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,10 @@
 //! Backups that the members make by themselves. `turns` decides; this module looks into the folder, writes a
 //! backup, reads it back, and removes old ones.
+//!
+//! A backup that differs when it is read back is removed. The pause after a failure does not grow for an
+//! extra backup, or if the member could not list the folder, write the label or read the backup back. Until
+//! it has ended its report of a failure, a member waits for no other member's turn. A seed jumps above the
+//! revisions in labels too, so even an incomplete backup keeps the revision from going back.
 
 use std::time::Duration;
 

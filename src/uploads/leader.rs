@@ -1,4 +1,6 @@
 //! The driver of a leader's [`Uploader`]. It begins a timeline, runs `changes` and `inspection`, and carries out the actions.
+//!
+//! A leader that is elected again while it stops keeps its timeline.
 
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering;

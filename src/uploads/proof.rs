@@ -1,5 +1,8 @@
 //! The row for the uploads of changes (docs/design/changes.md). It succeeds only with proof: the uploader's backlog is
 //! short, or the folder has a part of the present leader. So it also shows a leader that has other settings.
+//!
+//! Followers that upload no changes skip that check, because they make the full backups themselves. If a
+//! condition reports the failure already, the row only shows the error, so that one cause makes one problem.
 
 use std::time::Duration;
 

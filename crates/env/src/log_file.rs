@@ -1,4 +1,7 @@
 //! A file to which lines are appended, and which other programs may rotate; or standard output. Calls block.
+//!
+//! If a full file takes only a part of a line, that part is taken back. Where that fails, as after a crash, a
+//! new line begins.
 
 #![allow(clippy::disallowed_methods)] // `Files` has neither appends nor pipes.
 

@@ -4,6 +4,9 @@
 //! * Failing backups and a level that is held back are events with fixed beginnings.
 //! * What is known of a standby is in *notes*: leases with reserved ids and without keys, whose time to live is the value.
 //! * A history may skip revisions.
+//!
+//! An export and a restore drop the notes of an older backup. A lease with such an id stays if it has keys,
+//! because it then belongs to a client.
 
 use std::ops::RangeInclusive;
 

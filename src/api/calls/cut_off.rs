@@ -1,4 +1,7 @@
 //! The answers of a member that is cut off from its leader (`docs/design/connections.md`).
+//!
+//! Streams of renewals are accepted again as soon as the link works, so a client with one endpoint keeps its
+//! lease.
 
 use http::{Request, Response};
 

@@ -1,4 +1,8 @@
 //! Which linearizable reads a standby refuses. Its read index confirms only its own state, which lags behind the primary.
+//!
+//! The target of a move is no standby. `setstone migrate` records one when it begins to follow an etcd or to
+//! fill an empty primary, and a promotion, a demotion or a copier ends that. A cluster that has heard from
+//! its source in this turn without a portion is a target too, because only an etcd has no feed.
 
 use crate::api::context::Context;
 use crate::api::wire::texts;

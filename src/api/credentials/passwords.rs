@@ -3,6 +3,8 @@
 //! bcrypt is slow on purpose. Hashes therefore run on blocking threads, at most
 //! [`limits::PASSWORDS_AT_A_TIME`] at once, so that a flood of passwords leaves the processors to clients
 //! that have tokens. Users take turns, and each has a share of the places for waiting passwords.
+//!
+//! A login counts for the name that it claims. Names without a password have one share together.
 
 use std::sync::Arc;
 

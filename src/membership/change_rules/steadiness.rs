@@ -1,5 +1,7 @@
 //! How long each member has been silent or steady, as a leader sees it (docs/design/scale.md). Pure: the caller
 //! passes the time.
+//!
+//! The longer wait after an absence starts again only with another absence, not with a short pause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

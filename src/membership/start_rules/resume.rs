@@ -4,6 +4,10 @@
 //! A member's disk can be rolled back, removed or replaced without a trace on the disk itself. So the pod
 //! first asks its peers. Any quorum of the last membership includes a pod that holds the evidence, if there
 //! is any.
+//!
+//! A sole voter's patience counts from when it first finds a pod absent, whether it is ready then or not. It
+//! does not wait that long for a pod that neither runs nor is requested, or that the last recovery named as
+//! gone. The quorum is that of the newest membership that an answering disk holds.
 
 use std::collections::BTreeSet;
 

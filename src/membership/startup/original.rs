@@ -2,6 +2,10 @@
 //!
 //! A copy with the original's settings seeks its peers at the original's addresses. They would take its higher boot for
 //! proof that the original is outdated. So it first asks its own peer address, where the original answers.
+//!
+//! The question names no sender, which every version answers, and is repeated on a new connection, so it also
+//! outwaits a predecessor that drains behind a proxy. Pods ask too, because a manifest may fix their
+//! namespace.
 
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};

@@ -1,5 +1,7 @@
 //! Carries out the leader's plan: examines the cluster, makes at most one change, and examines it again. Runs
 //! on every member and acts only on the leader.
+//!
+//! After a change it waits up to a second for the commit of its event, because the next change may remove it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

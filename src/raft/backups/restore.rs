@@ -1,6 +1,9 @@
 //! Restore of a backup into the running cluster, and into a new one (docs/design/restore.md). The member that
 //! has the backup proposes it in pieces. All members build the new content from them, and change to it at the
 //! last entry.
+//!
+//! If the end is repeated at the next leader, the answer has the store's revision at that time, which may be
+//! above that of the restore.
 
 use std::sync::Arc;
 use std::time::Duration;

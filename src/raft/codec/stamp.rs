@@ -1,4 +1,4 @@
-//! The stamp of a request (`docs/design/write.md`).
+//! The stamp of a request (`docs/design/isolation.md`).
 
 use bytes::{Bytes, BytesMut};
 use prost::Message;

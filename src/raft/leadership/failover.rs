@@ -2,6 +2,10 @@
 //!
 //! It is one attempt, before the timeouts. An attempt without a majority changes none of the `timers`, so it delays no
 //! election.
+//!
+//! A connection that breaks in its TLS handshake is no evidence, and is dialled once more. If the leader
+//! returns with new entries between the pre-vote and the vote, the election fails, and the next one follows a
+//! timeout.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,6 @@
 //! The probe that notices that this member is cut off from its leader. `partition` decides.
+//!
+//! A heartbeat that waits for this member's disk counts as heard.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -2,6 +2,10 @@
 //!
 //! openraft's own timers are off. They are fixed at the start, and each is also the deadline of a call, so they cannot
 //! be both quick on a fast network and patient on a slow one.
+//!
+//! The first voter loses its turn if it asks before the timeouts of the others have ended. Heartbeats
+//! continue beside entries, because the answer to an entry includes a flush, and so does not measure the
+//! distance.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,6 +2,10 @@
 //!
 //! A gRPC message begins with its length. So the lists are read once to measure them, and kept if they are small and
 //! the budget has memory. Otherwise they are read again while they are sent, a batch at a time.
+//!
+//! A batch is read in the order of the files. It takes up to 15 MiB if the client's share has room for twice
+//! as much; otherwise 3 MiB in `RangeStream`, and 128 KiB in the second pass of a list. Pairs of 1 KiB or
+//! more share no records, so they gain nothing from a larger batch.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The writes that this member has sent to a leader, and what its own log shows of them (`docs/design/write.md`).
+//! The writes that this member has sent to a leader, and what its own log shows of them (`docs/design/isolation.md`).
 //!
 //! A stamped write counts only in an entry of its term, and the terms in a log never fall. So once this member applies
 //! a later term, a write that it has not met will never be applied, and can be sent again.

@@ -8,6 +8,9 @@
 //!
 //! A compaction removes the pairs that no range has found since the last one. Otherwise the finished jobs of a queue
 //! would stay while ranges go on, each with a page of the heap, between the index entries that compactions free.
+//!
+//! Once the cache may grow, and until it is half full, it also takes the other pairs of a record that is
+//! read.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};

@@ -3,6 +3,9 @@
 //! If a majority is near, an entry waits for the one before it: more requests then share it, and each entry costs
 //! every member a write to the disk. If a majority is far, that would add up to a round trip to every write. Entries then
 //! follow each other at a short distance, but only as many as the link holds: more would wait for processors or disks.
+//!
+//! No entry is made while the leader's running sync has taken 100 ms, and over twice as long as each of the
+//! last five. If the disk hangs, the waiting writes can then go to the next leader.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Reads without a wait, for which only the sole voter is current without a read index (`docs/design/read.md`).
+//!
+//! The value comes only from the write buffer or the cache of pages. Any other case, and any error, goes to
+//! the member's threads. So does a read during a stop, or before an earlier watch of its client has begun.
 
 use std::sync::atomic::Ordering;
 

@@ -6,6 +6,9 @@
 //! A reader calls [`Store::hold_newest`], opens [`Hold::file`] within [`Hold::step`], gives what it has opened to
 //! [`Hold::attach`], and reads on with [`HeldReader::step`]. Each step is progress. The end of a hold closes the attached
 //! readers, so a caller that never returns keeps no space.
+//!
+//! Bytes that a peer gets again without advancing are no progress. A short volume ends a hold only if that
+//! frees more than a segment of the log, or an eighth of one in a round of reclaiming.
 
 use std::any::Any;
 use std::sync::{Arc, Weak};

@@ -3,6 +3,10 @@
 //! A received snapshot gets its name before openraft installs it. One that stayed without being installed would take the
 //! room that the next transfer needs. So a complete transfer is installed or removed. openraft ignores
 //! the snapshot of a deposed leader, and one with nothing new.
+//!
+//! A complete transfer is installed even if the leader has ended its call; a repeated one is told that all
+//! bytes are there. A single file is unpacked with holes punched behind it, and the old key index is freed
+//! before the new one is loaded, so neither is held twice.
 
 use std::sync::Arc;
 use std::time::Duration;

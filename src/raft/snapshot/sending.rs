@@ -1,4 +1,8 @@
 //! Sending a snapshot to a peer.
+//!
+//! A broken transfer is repeated within one call of openraft, which would choose the newest snapshot for its
+//! next call. A peer that has received nothing holds no snapshot between attempts. If the receiver finds
+//! damage, the sender verifies its snapshot.
 
 use std::time::Duration;
 

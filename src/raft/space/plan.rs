@@ -1,4 +1,7 @@
 //! The rules for a member's volume (`docs/design/space.md`). Pure. Sizes are in bytes.
+//!
+//! A round needs only sled's live items; the rest of its size in the reserve is for a start. A file is
+//! emptied only if a thirty-second of it is dead and no reader holds a snapshot, unless compaction asks.
 
 #[cfg(test)]
 #[path = "plan_tests.rs"]

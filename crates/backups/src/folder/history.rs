@@ -3,6 +3,8 @@
 //! A [`History`] takes from the catalog what belongs to one timeline and its ancestors: chains, each a list of
 //! [`UsedPart`]s, and [`FullBackup`]s, each with the chain that continues it. A [`RestorePath`] is one of those backups
 //! with the pieces after it. `docs/design/changes.md` defines chains, parts and pieces.
+//!
+//! A backup is continued by the newest chain that began before it, so one chain can continue many backups.
 
 use std::collections::BTreeMap;
 

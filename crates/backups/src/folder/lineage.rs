@@ -1,6 +1,8 @@
 //! Which history continues which, and which one a restore takes. Pure.
 //!
 //! The timelines of a cluster form a tree. A history is chosen only if it contains the last change of all others.
+//!
+//! A timeline has all changes of its leader's term, also those before the entry that begins it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,7 @@
 //! Which uploads a cluster removes from its folder. Pure.
+//!
+//! A backup needs the pieces from its revision on. In an idle cluster old pieces end at that revision too,
+//! but it does not need those of a leader whose successor had begun to upload before the backup.
 
 use std::time::Duration;
 

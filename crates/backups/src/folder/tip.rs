@@ -2,6 +2,9 @@
 //!
 //! Every time within a part selects a state, and so does every time up to a part that continues a full one or begins
 //! with an empty piece. So changes of unknown time begin a part that does neither.
+//!
+//! A part that follows within 5 s also closes the time before it. The field `rest` marks the last piece of
+//! changes of unknown time, which alone ends with the state at that time.
 
 use super::backlog::{Batch, Observation};
 use super::names::{Chain, Part, PieceName};

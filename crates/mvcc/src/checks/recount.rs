@@ -1,8 +1,11 @@
-//! Removal of dead records that cannot be read (`docs/design/digest.md`).
+//! Removal of dead records that cannot be read (`docs/design/repair.md`).
 //!
 //! When physical compaction meets a damaged page, it pauses and proves that nothing is lost with the page: all
 //! changes that the key index keeps must be found outside of the damaged pages. The digest cannot subtract changes that
 //! cannot be read, so the same steps count the history anew. Compaction then removes each page when it gets there.
+//!
+//! Removing a page earlier could let a key's writes outlive its deletion. There is no such proof for the
+//! newest page, or at a start that has no key index yet.
 
 use std::ops::Range;
 

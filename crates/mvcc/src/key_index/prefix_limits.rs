@@ -1,5 +1,7 @@
 //! Limits on the live keys and bytes of prefixes (`docs/design/sharing.md`). Only the limits are stored. The key index
 //! counts their use.
+//!
+//! Setting a limit visits each key of the prefix once, so its entry runs like a large deletion.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

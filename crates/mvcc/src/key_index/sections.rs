@@ -1,6 +1,9 @@
 //! Counts for whole sections of [`super::blocks`], so that counting a long range does not look at each of its blocks.
 //!
 //! A section is a row of blocks. It is stored under the bound of its first one.
+//!
+//! Each block and section knows the last revision that created or deleted one of its keys. So a count at an
+//! earlier revision visits only the blocks that have changed since.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

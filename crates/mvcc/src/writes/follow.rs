@@ -3,6 +3,9 @@
 //! It begins with a restore ([`crate::restore::RestoreMode::Follow`]). From then on the store takes no writes of
 //! clients, because they would need revisions that belong to the changes of the followed store. For the same reason
 //! it compacts only where that store is compacted, and ends no lease by itself.
+//!
+//! An older snapshot of the followed cluster is refused. So a reload from an etcd loads its snapshot twice,
+//! first under the reserved id, which a new standby also follows until its first load.
 
 use std::collections::{BTreeMap, BTreeSet};
 

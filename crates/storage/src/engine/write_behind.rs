@@ -15,6 +15,8 @@
 //!   bounded by two tables and two batches. A caller that holds a lock asks [`Engine::has_room`] first.
 //! * A failed write is final. Its table stays readable, and every later commit, flush and close returns the
 //!   error. A full volume fails no write: the engine waits for space.
+//!
+//! While a table is written, compaction may fill only an eighth of the next one.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -3,6 +3,9 @@
 //! A write goes to space that holds zeros durably, and a disk writes a sector completely or not at all. So a
 //! record that a power failure has torn lacks a sector: it has zeros where it had none, or the file ends in it. A
 //! bad record that lacks nothing was written completely and changed afterwards. It may have been acknowledged.
+//!
+//! Records of 0.1.0 and the first 0.2.0 do not count their sectors of zeros. If their value has one, a
+//! flipped bit in the last write looks torn.
 
 use super::format::{self, RECORD_HEADER_BYTES, SECTOR};
 

@@ -1,4 +1,7 @@
 //! The ids under which clients know the members (docs/design/identity.md).
+//!
+//! The random number is cluster state: it outlasts a restore and a recovery, and a seeded cluster draws its
+//! own. A member of `setstone etcd` omits the metrics with ids until it has applied that number.
 
 use super::NodeId;
 use crate::random::Random;

@@ -1,5 +1,7 @@
 //! Removal of the contents that no reader needs: those that a restore has replaced, and those of abandoned
 //! restores. They are in areas of their own, so nothing has to be looked up.
+//!
+//! A damaged page is removed too, unless it borders on the present content.
 
 use std::ops::ControlFlow;
 

@@ -1,5 +1,7 @@
 //! The files of pages. Pages are only appended, each in a frame: its length (4 bytes, little-endian), its CRC32C,
 //! and its bytes.
+//!
+//! On Linux each MiB is passed on to the disk at once, so that no sync of the log waits behind many.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
