@@ -36,6 +36,8 @@ use crate::transport::body::until;
 use crate::transport::unread::Answers;
 use crate::transport::{AnswerBody, Failure, Inbound, RequestBody, grpc, gzip, messages};
 
+/// Memory that a decoded element counts for, in bytes: about that of an operation, which is the largest.
+const LIST_ELEMENT_BYTES: usize = 128;
 /// Services that tonic serves.
 const OF_TONIC: &[&str] = &[
     "grpc.health.v1.Health",
@@ -444,7 +446,7 @@ async fn receive_within<M: Message + Default + Listed>(
     let Arriving { body, share, window, held, account } = body;
     let encoded = grpc::receive(body, inbound, Some(share)).await?;
     let request::Decoded { message, size, elements } = request::decode(encoded, allowance)?;
-    let memory = size + elements * limits::LIST_ELEMENT_BYTES;
+    let memory = size + elements * LIST_ELEMENT_BYTES;
     *held = (size >= limits::CALL_BYTES).then(|| share.charge(Use::Passing(window), memory));
     api.metrics.client_bytes_received.inc_by(size as u64);
     account.note_received(size);

@@ -11,7 +11,7 @@ pub trait Probe: Send + Sync + 'static {
     /// Returns whether the member serves clients. A change wakes the watchers of gRPC health.
     fn serving(&self) -> watch::Receiver<bool>;
     /// Returns the status of every pod, for people: a JSON object with the list `pods`. Asks the other pods,
-    /// which takes at most [`crate::limits::REPORT_TIMEOUT`].
+    /// which takes at most `REPORT_TIMEOUT`.
     fn pods(&self) -> BoxFuture<'_, serde_json::Value> {
         Box::pin(std::future::ready(serde_json::json!({ "pods": [] })))
     }

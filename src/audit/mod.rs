@@ -10,6 +10,7 @@ mod tests;
 
 use std::io::Write;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
@@ -24,6 +25,8 @@ use crate::metrics::Metrics;
 use crate::mvcc::State;
 use crate::mvcc::lease::Lease;
 
+/// Interval at which an audit log that has lost lines tries its sink again, if no call writes a line.
+const AUDIT_LOSS_RETRY: Duration = Duration::from_secs(10);
 /// Result of a call whose caller did not wait for the answer.
 pub(crate) const GIVEN_UP: &str = "the caller gave up; the outcome is unknown";
 
@@ -74,7 +77,7 @@ impl Audit {
     pub(crate) async fn review_losses(self) {
         loop {
             // No event announces that the sink works again.
-            tokio::time::sleep(limits::AUDIT_LOSS_RETRY).await;
+            tokio::time::sleep(AUDIT_LOSS_RETRY).await;
             self.queue.review_loss();
         }
     }

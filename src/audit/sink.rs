@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -13,6 +14,11 @@ use super::{Action, Subject};
 use crate::env::{Clock, Work};
 use crate::limits;
 use crate::metrics::Metrics;
+
+/// Least time for which the status reports lost audit lines, so that a sink which fails now and then is seen.
+const AUDIT_LOSS_MEMORY: Duration = Duration::from_secs(30);
+/// Minimum time between two warnings about lost lines.
+const AUDIT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The lines that wait.
 #[derive(Debug)]
@@ -60,7 +66,7 @@ impl Queue {
         self.all_lost.inc_by(lines);
         let mut waiting = self.waiting.lock();
         waiting.lost += lines;
-        if waiting.warned.is_none_or(|at| at.elapsed() >= limits::AUDIT_WARNING_INTERVAL) {
+        if waiting.warned.is_none_or(|at| at.elapsed() >= AUDIT_WARNING_INTERVAL) {
             waiting.warned = Some(Instant::now());
             *self.loss.lock() = Some(reason.to_string());
             let lost = waiting.lost;
@@ -75,7 +81,7 @@ impl Queue {
         if waiting.lost > 0 {
             waiting.is_note_due = true;
             self.changed.notify_one();
-        } else if waiting.warned.is_none_or(|at| at.elapsed() >= limits::AUDIT_LOSS_MEMORY) {
+        } else if waiting.warned.is_none_or(|at| at.elapsed() >= AUDIT_LOSS_MEMORY) {
             *self.loss.lock() = None;
         }
     }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use setstone_types::invariant;
@@ -13,6 +14,18 @@ use tokio::time::{Instant, timeout};
 
 use super::users::{ACCOUNTS, User};
 use crate::limits::{self, Threshold};
+
+/// Memory that a client may take for watchers even if those of all clients are at their cap, in bytes: about 140
+/// watchers. kube-apiserver has a connection for each kind of object, with one watcher for its cache.
+const LASTING_MIN_BYTES: usize = 64 << 10;
+/// Time for which a read without room waits for the previous one to end, for each KiB of its own size. So reads that
+/// never end exceed the budget by 1 MiB a second at most, and hold up a list for half a second each.
+const OVERDRAFT_TIME_PER_KIB: Duration = Duration::from_millis(1);
+/// Interval at which a call that waits for memory checks again, because time and a larger budget also admit it.
+const MEMORY_INTERVAL: Duration = Duration::from_millis(100);
+/// Growth of that window for each second in which it stays full, in bytes. A list that is not read then holds up the
+/// others of its connection once, for a quarter of a second, or two seconds with values of 1 MiB.
+const READ_WINDOW_GROWTH_BYTES: usize = 2 << 20;
 
 /// What a client holds memory for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +82,7 @@ fn is_fair(usage: Use, held: usize, bytes: usize, [capacity, used, lasting]: [us
     let free = capacity.saturating_sub(used.saturating_sub(excess));
     let ordinary = free.max(Threshold::ShareMinBytes.get());
     let most = match usage {
-        Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(limits::LASTING_MIN_BYTES)),
+        Use::Lasting => ordinary.min((capacity / 2).saturating_sub(lasting).max(LASTING_MIN_BYTES)),
         Use::Passing(Window::Calls | Window::Writes | Window::Answers) => ordinary,
         Use::Passing(Window::Reads) => free.saturating_sub(capacity / 4),
     };
@@ -95,7 +108,7 @@ pub(super) struct Memory {
 impl Memory {
     /// Returns whether a read may begin beyond the budget: after the previous one, or beside it at a fixed rate of bytes.
     fn overdraw(&self, read: &Arc<()>, bytes: usize) -> bool {
-        let patience = limits::OVERDRAFT_TIME_PER_KIB * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
+        let patience = OVERDRAFT_TIME_PER_KIB * u32::try_from(bytes >> 10).unwrap_or(u32::MAX);
         let mut last = self.overdraft.lock();
         let may = last.as_ref().is_none_or(|(last, at)| last.strong_count() == 0 || at.elapsed() >= patience);
         if may {
@@ -199,7 +212,7 @@ impl Accounts {
         }
         let seconds = full_since.get_or_insert_with(Instant::now).elapsed().as_secs() as usize;
         let excess = self.held(reads).saturating_sub(Threshold::ReadBytesPerConnection.get());
-        excess / limits::READ_WINDOW_GROWTH_BYTES < seconds && self.is_fair(reads, 1)
+        excess / READ_WINDOW_GROWTH_BYTES < seconds && self.is_fair(reads, 1)
     }
 
     /// Takes memory for a read, if there is enough. Otherwise a client that has no such read, and reads its answers, may
@@ -234,7 +247,7 @@ impl Accounts {
                 if let Some(result) = attempt() {
                     return result;
                 }
-                let _ = timeout(limits::MEMORY_INTERVAL, released).await;
+                let _ = timeout(MEMORY_INTERVAL, released).await;
             }
         };
         timeout(limits::UNREAD_TIMEOUT, memory).await.ok()

@@ -42,8 +42,8 @@ fn lasting_memory_ends_at_half_but_for_a_few_watchers_of_each_client() {
     let heavy = budget.share();
     let first = all_it_can(&heavy, Lasting);
     let others: Vec<_> = (0..100).map(|_| all_it_can(&budget.share(), Lasting)).collect();
-    assert_eq!((first.bytes(), others.last().unwrap().bytes()), (16 * MIB, limits::LASTING_MIN_BYTES));
-    assert!(budget.used_bytes() <= 32 * MIB + 100 * limits::LASTING_MIN_BYTES);
+    assert_eq!((first.bytes(), others.last().unwrap().bytes()), (16 * MIB, LASTING_MIN_BYTES));
+    assert!(budget.used_bytes() <= 32 * MIB + 100 * LASTING_MIN_BYTES);
     assert!(heavy.has_memory(Reads) && heavy.has_memory(Calls));
     drop((first, others));
     assert_eq!(all_it_can(&heavy, Lasting).bytes(), 16 * MIB);
@@ -55,7 +55,7 @@ fn watchers_that_fill_a_shrunk_budget_leave_half_to_calls() {
     let _from_before = budget.share().charge(Lasting, 32 * MIB);
     let modest = budget.share();
     assert!(modest.has_memory(Reads) && modest.accounts.admits(Passing(Calls), 2 * MIB));
-    assert_eq!(all_it_can(&modest, Lasting).bytes(), limits::LASTING_MIN_BYTES);
+    assert_eq!(all_it_can(&modest, Lasting).bytes(), LASTING_MIN_BYTES);
 }
 
 #[test]

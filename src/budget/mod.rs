@@ -13,6 +13,7 @@ mod users;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 pub(crate) use self::fair_queue::{Asker, FairQueue, Turn};
 use self::memory::{Accounts, Memory};
@@ -21,6 +22,11 @@ pub(crate) use self::pool::{Pool, Slot};
 pub(crate) use self::users::User;
 use self::users::Users;
 use crate::limits::{self, Threshold};
+
+/// Time without any step after which those that were begun no longer hold up others.
+const STEP_PATIENCE: Duration = Duration::from_millis(100);
+/// Minimum cost of a write, in bytes. The windows of seven members then fit the queue of the proposer.
+const WRITE_COST_MIN_BYTES: usize = 2 << 10;
 
 /// The resources of one member. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -203,14 +209,14 @@ impl Share {
     /// are ready run first, so the steps of all clients together delay them only a little.
     pub(crate) async fn step(&self, cost: usize) -> Turn {
         let cost = cost.clamp(1, limits::STEP_PAIRS);
-        let turn = self.budget.0.steps.take(self.asker(), cost, limits::STEP_PATIENCE).await;
+        let turn = self.budget.0.steps.take(self.asker(), cost, STEP_PATIENCE).await;
         tokio::task::yield_now().await;
         turn
     }
 
     /// Waits for this client's turn to send a write of this cost, in bytes, to the log.
     pub(crate) async fn write(&self, cost: usize) -> Turn {
-        let cost = cost.clamp(limits::WRITE_COST_MIN_BYTES, Threshold::WriteWindowBytes.get());
+        let cost = cost.clamp(WRITE_COST_MIN_BYTES, Threshold::WriteWindowBytes.get());
         Threshold::WriteWindowBytes.note_crossed_if(|| self.budget.0.writes.is_full());
         self.budget.0.writes.take(self.asker(), cost, 2 * limits::REQUEST_TIMEOUT).await
     }

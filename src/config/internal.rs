@@ -8,6 +8,9 @@ use super::{Keeping, Maintenance, Seeding};
 use crate::limits;
 use crate::transport::server::Pings;
 
+/// Time before a leader hands over to a preferred zone. It is long, because each election restarts all leases.
+const PREFERRED_LEADER_DELAY: Duration = Duration::from_mins(10);
+
 /// The part of [`Config`](super::Config) that is no public API. Its fields may change in any version.
 #[derive(Clone, Debug)]
 #[allow(clippy::struct_excessive_bools)] // Each is a switch.
@@ -102,7 +105,7 @@ impl Default for Internal {
             move_vote_after: limits::MOVE_VOTE_AFTER,
             zone: None,
             preferred_leader_zones: Vec::new(),
-            preferred_leader_delay: limits::PREFERRED_LEADER_DELAY,
+            preferred_leader_delay: PREFERRED_LEADER_DELAY,
             max_open_files: None,
             memory_budget: None,
             memory_limit: None,

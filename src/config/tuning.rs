@@ -5,6 +5,10 @@ use std::time::Duration;
 use super::Maintenance;
 use crate::limits;
 
+/// Number of entries before a snapshot that stay in the log, for a peer that is slow but healthy. They take
+/// no more space than the entries after the snapshot may.
+const LOG_ENTRIES_KEPT: u64 = 1_000;
+
 /// Settings that rarely need a change.
 #[derive(Clone, Debug)]
 pub struct Tuning {
@@ -52,7 +56,7 @@ impl Default for Tuning {
             log_segment_bytes: limits::LOG_SEGMENT_BYTES,
             log_cache_bytes: limits::LOG_CACHE_BYTES,
             log_bytes_before_snapshot: limits::LOG_BYTES_BEFORE_SNAPSHOT,
-            log_entries_kept: limits::LOG_ENTRIES_KEPT,
+            log_entries_kept: LOG_ENTRIES_KEPT,
             heartbeat: limits::HEARTBEAT,
             election_min: limits::ELECTION_MIN,
             election_max: limits::ELECTION_MAX,

@@ -27,6 +27,15 @@ mod listing;
 mod moves;
 mod own;
 
+/// Time for the TLS handshake with a peer: two long round trips and one lost packet.
+const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for which a correct answer for the pod's own name stays valid. Only then does the pod believe that a
+/// peer's name is absent.
+const DNS_OWN_FRESH: Duration = Duration::from_secs(5);
+/// Maximum number of addresses behind the headless service that are contacted before a first bootstrap. With
+/// more, the pod cannot be sure that it has reached all of them, so the bootstrap waits.
+const ADDRESSES_PER_SERVICE: usize = 256;
+
 /// State of a peer's name: the three values of a DNS answer (docs/design/README.md), and "not asked yet".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Presence {
@@ -336,7 +345,7 @@ impl AddressBook {
                 _ => tls.connect(stream, peer.certified_name()).await,
             }
         };
-        timeout(limits::PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?
+        timeout(PEER_HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?
     }
 
     /// Resolves the headless service. Used only before a first bootstrap, where no pod may be overlooked, and
@@ -351,15 +360,12 @@ impl AddressBook {
         {
             return answer.clone();
         }
-        if let Err(reason) = self.confirm_own(limits::DNS_OWN_FRESH).await {
+        if let Err(reason) = self.confirm_own(DNS_OWN_FRESH).await {
             return ServiceAnswer::Unknown(reason);
         }
         let answer = match self.names.lookup(&name).await {
-            Lookup::At(addresses) if addresses.len() > limits::ADDRESSES_PER_SERVICE => {
-                ServiceAnswer::Unknown(format!(
-                    "{name} has more than {} addresses",
-                    limits::ADDRESSES_PER_SERVICE
-                ))
+            Lookup::At(addresses) if addresses.len() > ADDRESSES_PER_SERVICE => {
+                ServiceAnswer::Unknown(format!("{name} has more than {ADDRESSES_PER_SERVICE} addresses"))
             }
             Lookup::At(addresses) => ServiceAnswer::Listed(addresses),
             Lookup::Absent => {
@@ -421,7 +427,7 @@ impl AddressBook {
         if answer == Lookup::Absent {
             if fixed {
                 answer = Lookup::Unknown("the name does not exist".into());
-            } else if let Err(reason) = self.confirm_own(limits::DNS_OWN_FRESH).await
+            } else if let Err(reason) = self.confirm_own(DNS_OWN_FRESH).await
                 && !self.confirm_peer().await
             {
                 answer = Lookup::Unknown(format!("absent, but this answer cannot be trusted yet: {reason}"));

@@ -137,7 +137,7 @@ async fn absence_counts_only_while_the_own_name_is_right() {
     why_not(&book, &peer).await;
     assert_eq!(zone.take_asked(), Vec::<String>::new(), "absent names are not asked again at once");
     // The confirmation is old, and the own name resolves to another address now: no answer can be trusted.
-    let long_ago = Instant::now() - limits::DNS_OWN_FRESH * 2;
+    let long_ago = Instant::now() - DNS_OWN_FRESH * 2;
     let own = book.directory().own().fqdn;
     book.state.lock().own.answered(long_ago, &at(OWN_IP), |_| true);
     zone.say(&own, at("127.0.0.9"));
@@ -284,9 +284,7 @@ async fn the_service_lists_addresses_and_is_not_asked_twice_at_once() {
 #[tokio::test]
 async fn more_addresses_than_can_be_asked_are_unknown() {
     let (zone, book, _listener, _) = setup().await;
-    let many = (0..=limits::ADDRESSES_PER_SERVICE)
-        .map(|n| IpAddr::from([10, 0, (n / 256) as u8, n as u8]))
-        .collect();
+    let many = (0..=ADDRESSES_PER_SERVICE).map(|n| IpAddr::from([10, 0, (n / 256) as u8, n as u8])).collect();
     zone.say(&book.directory().service().unwrap(), Lookup::At(many));
     assert!(matches!(book.service().await, ServiceAnswer::Unknown(_)));
 }

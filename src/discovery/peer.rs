@@ -6,13 +6,17 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::identity::{Ordinal, PodFacts};
-use crate::limits;
 use crate::transport::tls::Certificate;
+
+/// Time between the refusal of a peer that claims the identity of another one, and the end of its connection.
+/// The peer can read the reason in that time.
+const PEER_HANG_UP: Duration = Duration::from_secs(1);
 
 /// Address of a peer service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -254,7 +258,7 @@ impl Speaker {
         let named = Arc::clone(named);
         Some(Box::pin(async move {
             named.hung_up.cancelled().await;
-            tokio::time::sleep(limits::PEER_HANG_UP).await;
+            tokio::time::sleep(PEER_HANG_UP).await;
         }))
     }
 }

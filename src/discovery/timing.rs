@@ -13,6 +13,16 @@ use tokio::time::Instant;
 use crate::env::Lookup;
 use crate::limits;
 
+/// Interval at which a pod resolves its own name until that returns the pod's address.
+const DNS_OWN_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which an absent name is resolved again.
+const DNS_ABSENT: Duration = Duration::from_secs(15);
+/// Pause before a failed lookup is repeated for the first time. It doubles up to [`DNS_RETRY_MAX`].
+const DNS_RETRY: Duration = Duration::from_millis(500);
+/// Maximum pause before a failed lookup is repeated. Caches do not store such failures, so a pod that starts
+/// in the meantime finds its peers as soon as DNS works again.
+const DNS_RETRY_MAX: Duration = Duration::from_secs(1);
+
 /// State of this pod's own name, which is the first to be resolved. Until it resolves to this pod, no absence
 /// of a peer and no list of the headless service can be trusted.
 #[derive(Clone, Debug)]
@@ -54,7 +64,7 @@ impl OwnName {
             return OwnNext::Confirmed;
         }
         let quiet = self.born + limits::DNS_QUIET;
-        let spaced = self.asked.map_or(quiet, |at| at + limits::DNS_OWN_INTERVAL);
+        let spaced = self.asked.map_or(quiet, |at| at + DNS_OWN_INTERVAL);
         // A name that was confirmed once is published, so it may be resolved again at once.
         let earliest = if self.confirmed.is_some() { quiet } else { quiet.max(spaced) };
         if now < earliest { OwnNext::NotBefore(earliest) } else { OwnNext::Ask }
@@ -193,12 +203,10 @@ impl Whereabouts {
             };
         };
         let spacing = match self.last_answer {
-            NameAnswer::Absent | NameAnswer::Unlisted => limits::DNS_ABSENT,
+            NameAnswer::Absent | NameAnswer::Unlisted => DNS_ABSENT,
             NameAnswer::At(_) if limits::DNS_LOST * self.alike <= limits::DNS_CACHE => limits::DNS_LOST,
             NameAnswer::At(_) => limits::DNS_CACHE,
-            NameAnswer::Unknown(_) | NameAnswer::Never => {
-                backoff(limits::DNS_RETRY, self.alike, limits::DNS_RETRY_MAX)
-            }
+            NameAnswer::Unknown(_) | NameAnswer::Never => backoff(DNS_RETRY, self.alike, DNS_RETRY_MAX),
         };
         match (reachable, self.lost) {
             (false, _) => Some(asked + spacing),

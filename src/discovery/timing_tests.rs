@@ -34,12 +34,8 @@ async fn the_own_name_counts_only_once_it_resolves_to_oneself() {
     let mut now = born + secs(2);
     for wrong in [Lookup::Absent, found(9), Lookup::Unknown("refused".into())] {
         own.answered(now, &wrong, |address| address == ip(1));
-        assert_eq!(
-            own.next(now, Duration::MAX),
-            OwnNext::NotBefore(now + limits::DNS_OWN_INTERVAL),
-            "{wrong:?}"
-        );
-        now += limits::DNS_OWN_INTERVAL;
+        assert_eq!(own.next(now, Duration::MAX), OwnNext::NotBefore(now + DNS_OWN_INTERVAL), "{wrong:?}");
+        now += DNS_OWN_INTERVAL;
         assert_eq!(own.next(now, Duration::MAX), OwnNext::Ask);
     }
     own.answered(now, &Lookup::At(vec![ip(9), ip(1)]), |address| address == ip(1));

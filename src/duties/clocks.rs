@@ -3,15 +3,22 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::env::Clock;
 use crate::identity::NodeId;
-use crate::limits;
 use crate::raft::{Core, Peers};
 use crate::supervisor::{Rounds, ShortDuty};
+
+/// Difference between the clocks of two members above which they warn, as in etcd (`rafthttp/probing_status.go`).
+const CLOCK_DIFFERENCE: Duration = Duration::from_secs(1);
+/// Interval at which members compare their clocks.
+const CLOCK_LOOK_INTERVAL: Duration = Duration::from_secs(10);
+/// Interval at which the warning about a clock is repeated.
+const CLOCK_REMINDER: Duration = Duration::from_mins(5);
 
 /// Returns the least number of milliseconds by which a peer's clock is ahead; negative if it is behind. The peer read
 /// `theirs` between two readings of this member, so a slow link proves nothing.
@@ -22,13 +29,13 @@ fn ahead(before: u64, theirs: u64, after: u64) -> i64 {
 /// Compares the clocks until consensus ends.
 pub(crate) fn start(core: &Arc<Core>, peers: &Arc<Peers>, clock: Arc<dyn Clock>) {
     let run = |rounds| run(core.clone(), peers.clone(), clock, rounds);
-    core.ticker().add(ShortDuty::Clocks, limits::CLOCK_LOOK_INTERVAL, run);
+    core.ticker().add(ShortDuty::Clocks, CLOCK_LOOK_INTERVAL, run);
 }
 
 async fn run(core: Arc<Core>, peers: Arc<Peers>, clock: Arc<dyn Clock>, rounds: Rounds) {
     let mut warned = BTreeMap::<NodeId, Instant>::new();
     loop {
-        warned.retain(|_, at| at.elapsed() < limits::CLOCK_REMINDER);
+        warned.retain(|_, at| at.elapsed() < CLOCK_REMINDER);
         let (me, leader) = (core.id(), core.leader());
         let members = core.membership().unwrap_or_default().ids().into_iter();
         let others = members.filter(|id| *id != me && [Some(me), Some(*id)].contains(&leader));
@@ -41,8 +48,7 @@ async fn run(core: Arc<Core>, peers: Arc<Peers>, clock: Arc<dyn Clock>, rounds: 
         let mut largest = 0;
         for (peer, millis) in join_all(others.map(ask)).await.into_iter().flatten() {
             largest = largest.max(millis.unsigned_abs());
-            if u128::from(millis.unsigned_abs()) > limits::CLOCK_DIFFERENCE.as_millis()
-                && !warned.contains_key(&peer)
+            if u128::from(millis.unsigned_abs()) > CLOCK_DIFFERENCE.as_millis() && !warned.contains_key(&peer)
             {
                 warned.insert(peer, Instant::now());
                 let peer_ahead_seconds = millis as f64 / 1e3;
@@ -50,7 +56,7 @@ async fn run(core: Arc<Core>, peers: Arc<Peers>, clock: Arc<dyn Clock>, rounds: 
             }
         }
         core.metrics().changes.clock_difference.set((largest / 1_000) as i64);
-        rounds.duty.succeeded(limits::CLOCK_LOOK_INTERVAL);
+        rounds.duty.succeeded(CLOCK_LOOK_INTERVAL);
         rounds.wait().await;
     }
 }

@@ -14,6 +14,10 @@ use crate::proto::disks::{RevisionSample, Timers};
 use crate::raft::{Core, Peers, Writes};
 use crate::supervisor::Task;
 
+/// Maximum number of revisions that are recorded within the retention. Up to 17 days, that is etcd's ten in an hour.
+const REVISION_SAMPLES: u32 = 4_096;
+/// Maximum time between two checks whether periodic compaction is due, so that a short term of a leader has one.
+const AUTO_COMPACTION_CHECK: Duration = Duration::from_secs(10);
 /// Number of revisions that are recorded in each period, or in each hour if the period is longer.
 const SAMPLES: u32 = 10;
 /// Maximum interval between two compactions. A longer period is compacted every hour.
@@ -26,7 +30,7 @@ struct Periodic(Duration);
 impl Periodic {
     /// Returns the minimum interval between two recorded revisions.
     fn interval(self) -> Duration {
-        (self.0.min(HOUR) / SAMPLES).max(self.0 / limits::REVISION_SAMPLES)
+        (self.0.min(HOUR) / SAMPLES).max(self.0 / REVISION_SAMPLES)
     }
 
     /// Records the revision of the store. Of the samples that are as old as the period, only the newest one stays.
@@ -85,7 +89,7 @@ pub(super) async fn run(core: Arc<Core>, writes: Arc<Writes>, mode: AutoCompacti
                 machine.with_state(|state| (state.restored(), state.revision(), state.compacted()));
             periodic.record(&mut progress.timers(), content, revision);
             let due = periodic.due(&progress.timers(), compacted);
-            let pause = periodic.interval().min(limits::AUTO_COMPACTION_CHECK);
+            let pause = periodic.interval().min(AUTO_COMPACTION_CHECK);
             if let Some(to) = due.filter(|_| may_compact()) {
                 observer::tell(|| Seen::Compacts { revision: to, kept: period.as_millis() as u64 });
                 let compacted = compact(&writes, to).await;
@@ -186,6 +190,6 @@ mod tests {
             timers.now = hour * 3_600 * SECOND;
             Periodic(limits::AUTO_COMPACTION_LONGEST).record(&mut timers, 0, hour as i64);
         }
-        assert!(timers.samples.len() <= limits::REVISION_SAMPLES as usize);
+        assert!(timers.samples.len() <= REVISION_SAMPLES as usize);
     }
 }

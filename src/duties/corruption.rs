@@ -25,6 +25,11 @@ use crate::raft::store::StoreHash;
 use crate::raft::{Consensus, Core, Peers, Reads, Writes};
 use crate::supervisor::Task;
 
+/// Interval at which the leader compares the digests of the members. A comparison reads no record.
+const DIGESTS_INTERVAL: Duration = Duration::from_secs(10);
+/// Comparisons in a row in which digests must differ before an alarm that names no member is raised while a voter is
+/// missing. That voter may be able to tell which member is wrong.
+const DIGESTS_UNCLEAR_ROUNDS: u32 = 3;
 /// Interval between attempts of the comparison at start, while no other member can be compared.
 const RETRY: Duration = Duration::from_secs(1);
 /// Maximum number of attempts of the comparison at start.
@@ -136,7 +141,7 @@ impl UnclearRounds {
             Verdict::NotCompared => return false,
             Verdict::Equal(_) | Verdict::Differ(_) | Verdict::Unclear { is_final: true } => self.0 = 0,
         }
-        self.0 %= limits::DIGESTS_UNCLEAR_ROUNDS;
+        self.0 %= DIGESTS_UNCLEAR_ROUNDS;
         self.0 == 0
     }
 }
@@ -144,19 +149,19 @@ impl UnclearRounds {
 /// Compares the digests periodically while this member leads.
 pub(crate) async fn digests_periodically(parts: ComparisonParts) {
     let (duty, mut unclear) = (parts.core.duty(Task::Digests), UnclearRounds::default());
-    duty.rests(limits::DIGESTS_INTERVAL);
+    duty.rests(DIGESTS_INTERVAL);
     loop {
-        tokio::time::sleep(limits::DIGESTS_INTERVAL).await;
+        tokio::time::sleep(DIGESTS_INTERVAL).await;
         let (verdict, cause) = compare_digests(&parts).await;
         if verdict != Verdict::NotCompared {
-            duty.succeeded(limits::DIGESTS_INTERVAL);
+            duty.succeeded(DIGESTS_INTERVAL);
         } else if parts.core.machine().figures().is_compacting() {
             // There is no new digest until the records are removed.
-            duty.rests(limits::DIGESTS_INTERVAL);
+            duty.rests(DIGESTS_INTERVAL);
         } else if compares_digests(&parts) && has_other_voters(&parts) {
             duty.failed(&verdict);
         } else {
-            duty.rests(limits::DIGESTS_INTERVAL);
+            duty.rests(DIGESTS_INTERVAL);
         }
         if unclear.is_due(&verdict) {
             raise_alarm(&parts, &verdict, cause).await;

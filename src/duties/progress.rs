@@ -19,6 +19,12 @@ use crate::raft::{Core, Peers, Reads};
 use crate::storage::{read_small_file, replace_file};
 use crate::supervisor::{Duty, Task};
 
+/// It also waits this many times as long as the failed round took, which may have read the whole store.
+const DUTY_RETRY_REST: u32 = 8;
+/// Minimum time between two saves of the timers of duties.
+const PROGRESS_SAVE_MIN: Duration = Duration::from_secs(1);
+/// Maximum time between two such saves, and so the most that a restart loses.
+const PROGRESS_SAVE_MAX: Duration = Duration::from_mins(1);
 const FILE: &str = "timers";
 
 impl Volume {
@@ -83,8 +89,7 @@ impl Progress {
             peers.offer_timers(timers.clone());
             let saved = volume.save(FILE, &timers.encode_to_vec()).await;
             // A short run loses only a small part of its time, too.
-            let pause =
-                (self.resumed.0.elapsed() / 16).clamp(limits::PROGRESS_SAVE_MIN, limits::PROGRESS_SAVE_MAX);
+            let pause = (self.resumed.0.elapsed() / 16).clamp(PROGRESS_SAVE_MIN, PROGRESS_SAVE_MAX);
             duty.ended(&saved, pause);
             sleep(pause).await;
         }
@@ -117,7 +122,7 @@ impl Progress {
                 Ok(false) => duty.rests(interval),
                 Err(error) => {
                     duty.failed(&error);
-                    let rest = started.elapsed() * limits::DUTY_RETRY_REST;
+                    let rest = started.elapsed() * DUTY_RETRY_REST;
                     pause = rest.max(limits::DUTY_RETRY).min(interval);
                     // One failure is no problem, however long the pause.
                     duty.begins_step(pause);

@@ -21,6 +21,12 @@ use crate::mvcc::{Measure, Survey};
 use crate::raft::{Consensus, Core, FreeSpace, Peers, QuotaKeeper, Reads, StateKeeper, Writes};
 use crate::supervisor::Task;
 
+/// After a survey of the history that led to no compaction, the member pauses for this multiple of its duration. A
+/// store that is full of live data then spends at most a fifth of the time on surveys.
+const QUOTA_SURVEY_REST: u32 = 4;
+/// Minimum time between two log lines about compactions. With a small quota there may be many in a second.
+const QUOTA_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
 /// The parts that make room below the quota.
 #[derive(Clone)]
 pub(crate) struct QuotaParts {
@@ -148,7 +154,7 @@ impl Keeper {
                 let Some(survey) = machine.survey(Measure::Quota).await? else {
                     return Ok(Some(Duration::ZERO));
                 };
-                let rest = started.elapsed() * limits::QUOTA_SURVEY_REST;
+                let rest = started.elapsed() * QUOTA_SURVEY_REST;
                 let has_compacted = self.act(Situation { used: survey.used(), ..now }, &survey).await?;
                 self.surveyed = Some(state);
                 Ok(Some(if has_compacted { Duration::ZERO } else { rest }))
@@ -203,7 +209,7 @@ impl Keeper {
 
     fn log_compaction(&mut self, revision: i64, used: u64, live: u64) {
         self.compactions += 1;
-        if self.logged.is_none_or(|at| at.elapsed() >= limits::QUOTA_LOG_INTERVAL) {
+        if self.logged.is_none_or(|at| at.elapsed() >= QUOTA_LOG_INTERVAL) {
             let (quota, compactions) = (self.quota.0, std::mem::take(&mut self.compactions));
             tracing::info!(revision, used, live, quota, compactions, "compacted old history near the quota");
             self.logged = Some(Instant::now());
@@ -249,7 +255,7 @@ async fn survey_for_clients(parts: QuotaParts, quota: Quota) {
             Ok(None) => {}
             Err(error) => tracing::debug!(%error, "the history was not surveyed for a client"),
         }
-        sleep(started.elapsed() * limits::QUOTA_SURVEY_REST).await;
+        sleep(started.elapsed() * QUOTA_SURVEY_REST).await;
     }
 }
 

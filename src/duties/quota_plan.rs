@@ -3,7 +3,9 @@
 //! Sizes are bytes in use. *Live* bytes are those that no compaction frees. The rest is history, which may take the
 //! room between the live bytes and [`Quota::full`]. History that a retention covers stays until that room is used up.
 
-use crate::limits;
+/// Minimum size of the dead space for which a member defragments, in bytes. The engine's write buffers and its newest
+/// file take about this much at any time.
+const QUOTA_DEFRAGMENT_MIN_BYTES: u64 = 4 << 20;
 
 /// The quota in bytes.
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +134,7 @@ impl Quota {
 
     /// Returns whether a member should defragment its `files` bytes, of which it can give back `dead`.
     pub(super) fn should_defragment(self, files: u64, dead: u64) -> bool {
-        files >= self.0 / 4 * 3 && dead >= (self.0 / 8).max(limits::QUOTA_DEFRAGMENT_MIN_BYTES)
+        files >= self.0 / 4 * 3 && dead >= (self.0 / 8).max(QUOTA_DEFRAGMENT_MIN_BYTES)
     }
 }
 

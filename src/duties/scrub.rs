@@ -19,6 +19,10 @@ use crate::raft::snapshot::Scrubbed;
 use crate::raft::{Consensus, Core, Leadership, Repairer, Writes};
 use crate::supervisor::Task;
 
+/// Least time before the next round while the state is damaged, and before the next attempt at its repair.
+const SCRUB_PAUSE_DAMAGED: Duration = Duration::from_secs(5);
+/// A pause is at least this many times as long as the round before it, so large stores are read less often.
+const SCRUB_PAUSE_ROUNDS: u32 = 10;
 /// File with the key at which an interrupted pass over the pages continues.
 const FILE: &str = "scrub";
 
@@ -51,8 +55,8 @@ enum Finding {
 
 /// Returns the time until the next round, after one that `took` so long.
 fn pause(took: Duration, is_damaged: bool) -> Duration {
-    let least = if is_damaged { limits::SCRUB_PAUSE_DAMAGED } else { limits::SCRUB_PAUSE };
-    least.max(took.saturating_mul(limits::SCRUB_PAUSE_ROUNDS))
+    let least = if is_damaged { SCRUB_PAUSE_DAMAGED } else { limits::SCRUB_PAUSE };
+    least.max(took.saturating_mul(SCRUB_PAUSE_ROUNDS))
 }
 
 /// Runs rounds until consensus ends, or until this member stops for a repair.

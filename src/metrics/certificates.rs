@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
@@ -11,9 +12,13 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use tokio::time::Instant;
 
-use crate::limits;
 use crate::status::{Certificate, UnusableCertificate};
 
+/// Time before the end of a certificate at which its renewal is overdue. It outlasts a holiday. The alert
+/// `SetstoneCertificateExpires` has the same numbers.
+const CERTIFICATE_WARNING: Duration = Duration::from_hours(14 * 24);
+/// For a short-lived certificate, that time is its life divided by this. cert-manager renews when a third is left.
+const CERTIFICATE_WARNING_SHARE: u64 = 5;
 /// Name of the metric with [`Validity::start`].
 pub const START: &str = "setstone_certificate_start_time_seconds";
 /// Name of the metric with [`Validity::expiry`].
@@ -41,8 +46,8 @@ impl Validity {
 
     /// Returns the time after which its renewal is overdue.
     pub fn due(self) -> u64 {
-        let share = self.expiry.saturating_sub(self.start) / limits::CERTIFICATE_WARNING_SHARE;
-        self.expiry - share.min(limits::CERTIFICATE_WARNING.as_secs())
+        let share = self.expiry.saturating_sub(self.start) / CERTIFICATE_WARNING_SHARE;
+        self.expiry - share.min(CERTIFICATE_WARNING.as_secs())
     }
 }
 

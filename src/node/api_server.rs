@@ -26,6 +26,18 @@ use crate::limits;
 use crate::transport::http1::Requests;
 use crate::transport::tls::{ClientTls, Connector};
 
+/// Maximum size of the answer about the pod's own `StatefulSet`, in bytes. etcd stores no object above 1.5
+/// MiB.
+const OWNER_BYTES: usize = 4 << 20;
+/// Number of consecutive refusals to list the volume claims, after which the permission counts as withheld on purpose.
+/// An API server that has just started may refuse a permitted request.
+const CLAIMS_REFUSALS: u32 = 4;
+/// Number of volume claims on one page of their list, as in `kubectl`. Their metadata may average 8 KiB within
+/// [`OWNER_BYTES`](super::OWNER_BYTES).
+const CLAIMS_PAGE: usize = 500;
+/// Number of volume claims on one page, after a page of [`CLAIMS_PAGE`] was too large. Kubernetes allows 256 KiB of
+/// annotations for each.
+const CLAIMS_SMALL_PAGE: usize = 10;
 /// Credentials that Kubernetes mounts into every pod. It replaces both files from time to time.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 const AUTHORITIES: &str = "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt";
@@ -65,7 +77,7 @@ impl ClaimsAccess {
         self.was_granted |= status == StatusCode::OK;
         self.refusals =
             if api_objects::is_forbidden(status, body) { self.refusals.saturating_add(1) } else { 0 };
-        !self.was_granted && self.refusals >= limits::CLAIMS_REFUSALS
+        !self.was_granted && self.refusals >= CLAIMS_REFUSALS
     }
 }
 
@@ -116,7 +128,7 @@ impl ApiServer {
             Some(requests) => requests,
             None => self.connect().await?,
         };
-        let answer = requests.get(request, limits::OWNER_BYTES).await?;
+        let answer = requests.get(request, OWNER_BYTES).await?;
         *self.kept.lock() = Some(requests);
         Ok(answer)
     }
@@ -183,9 +195,9 @@ impl Kubernetes for ApiServer {
 
     fn volumes<'a>(&'a self, set: &'a StatefulSet) -> BoxFuture<'a, Result<Volumes, String>> {
         Box::pin(async move {
-            let volumes = match self.list_claims(set, limits::CLAIMS_PAGE).await {
+            let volumes = match self.list_claims(set, CLAIMS_PAGE).await {
                 Err(error) if error.is::<LengthLimitError>() => {
-                    self.list_claims(set, limits::CLAIMS_SMALL_PAGE).await
+                    self.list_claims(set, CLAIMS_SMALL_PAGE).await
                 }
                 volumes => volumes,
             };
@@ -379,7 +391,7 @@ mod tests {
         for (generation, other_volumes) in [(1, false), (2, true)] {
             let (owner, _serving) =
                 server_with(generation, |_, _| (403, json!({ "reason": "Forbidden", "message": "no" })));
-            for _ in 1..limits::CLAIMS_REFUSALS {
+            for _ in 1..CLAIMS_REFUSALS {
                 read_traces(&owner).await.unwrap_err();
             }
             assert_eq!(read_traces(&owner).await, Ok(Traces { other_volumes, never_ready: false }));
@@ -394,7 +406,7 @@ mod tests {
             access.is_withheld_after(first.0, first.1);
             (0..times).fold(false, |_, _| access.is_withheld_after(then.0, then.1))
         };
-        let enough = limits::CLAIMS_REFUSALS - 1;
+        let enough = CLAIMS_REFUSALS - 1;
         assert!(after(forbidden, forbidden, enough) && !after(forbidden, forbidden, enough - 1));
         assert!(!after((StatusCode::OK, b"{}"), forbidden, 100));
         for other in

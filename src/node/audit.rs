@@ -1,6 +1,7 @@
 //! Opens the audit log, and closes it when the member stops.
 
 use std::io;
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -10,8 +11,12 @@ use crate::config::Config;
 use crate::env::log_file::LogFile;
 use crate::env::{Env, run_blocking};
 use crate::error::StartError;
-use crate::limits;
 use crate::metrics::Metrics;
+
+/// Time between two writes to the sink, so that a busy member makes few.
+const AUDIT_PAUSE: Duration = Duration::from_millis(20);
+/// Time for which a member that stops waits for its sink.
+const AUDIT_STOP: Duration = Duration::from_millis(500);
 
 /// An audit log with the thread that writes it. Dropping this ends the thread.
 pub(super) struct Auditing {
@@ -30,7 +35,7 @@ impl Auditing {
         let name = path.display().to_string();
         let failed =
             |error: io::Error| StartError::Setting(format!("the audit log {name} cannot be opened: {error}"));
-        let file = run_blocking(&*env.tasks, move || LogFile::open(&path, limits::AUDIT_PAUSE)).await;
+        let file = run_blocking(&*env.tasks, move || LogFile::open(&path, AUDIT_PAUSE)).await;
         let file = Box::new(file.flatten().map_err(failed)?);
         let (audit, writer) = Audit::new(file, &config.internal.audit_prefixes, env.clock.clone(), metrics);
         Ok(Some(Self { audit, written: env.tasks.drive("audit", writer) }))
@@ -40,7 +45,7 @@ impl Auditing {
     pub(super) async fn run(mut self, closing: CancellationToken) {
         closing.run_until_cancelled(self.audit.clone().review_losses()).await;
         self.audit.close();
-        if tokio::time::timeout(limits::AUDIT_STOP, &mut self.written).await.is_err() {
+        if tokio::time::timeout(AUDIT_STOP, &mut self.written).await.is_err() {
             tracing::warn!("the sink of the audit log is blocked, so its last lines are lost");
         }
     }

@@ -19,6 +19,15 @@ use crate::raft::Gate;
 use crate::raft::service::Departure;
 use crate::watch::Hub;
 
+/// Time without a leader after which a stopping member no longer waits for its requests: two elections.
+const LEADERLESS_AT_STOP: Duration = Duration::from_secs(3);
+/// Time for the calls of a member to end after that. One of them may be the request for the removal, which cannot end.
+const DEPARTURE_CALLS: Duration = limits::HTTP1_NOTICE.saturating_add(Duration::from_millis(200));
+/// The same on slow ground, in election steps.
+const DEPARTURE_STEPS: u32 = 3;
+/// Time after which a drained member that was not removed restarts, to serve again.
+const DEPARTURE_PATIENCE: Duration = Duration::from_secs(20);
+
 /// The parts of an instance that a drain concerns.
 pub(super) struct Drain {
     gate: Gate,
@@ -56,7 +65,7 @@ impl Drain {
         let mut looks = tokio::time::interval(Duration::from_millis(10));
         let mut led = Instant::now();
         while (self.connections.get() > 0 || !self.embedded_calls.is_empty())
-            && led.elapsed() < limits::LEADERLESS_AT_STOP
+            && led.elapsed() < LEADERLESS_AT_STOP
         {
             looks.tick().await;
             if self.gate.consensus().is_none_or(|consensus| consensus.peers.leader_has_quorum()) {
@@ -78,11 +87,9 @@ impl Drain {
         }
         let step =
             self.gate.consensus().map_or(Duration::ZERO, |consensus| consensus.peers.times().election_step);
-        timeout(limits::DEPARTURE_CALLS.max(step * limits::DEPARTURE_STEPS), self.finish_requests())
-            .await
-            .ok();
+        timeout(DEPARTURE_CALLS.max(step * DEPARTURE_STEPS), self.finish_requests()).await.ok();
         drop(drained);
-        sleep(limits::DEPARTURE_PATIENCE).await;
+        sleep(DEPARTURE_PATIENCE).await;
         StartError::Disk("the removal of this member was not completed; the next start serves again".into())
     }
 }

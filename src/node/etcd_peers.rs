@@ -4,6 +4,7 @@
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
@@ -15,6 +16,11 @@ use crate::env::{Env, Lookup, Stream, run_blocking};
 use crate::limits;
 use crate::transport::http1::Requests;
 use crate::transport::tls::Connector;
+
+/// Interval at which a member without data asks whether its peers run etcd. One may have been down at first.
+const ETCD_PEERS_INTERVAL: Duration = Duration::from_secs(3);
+/// Interval at which it repeats that they do, so that the end of its log says so.
+const ETCD_PEERS_LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Asks the peers in the initial cluster for their version, until this member has the file `identity`.
 pub(super) fn watch(
@@ -40,9 +46,9 @@ pub(super) fn watch(
                      replace another member: etcd may lose its quorum. Stop this process, put etcd's binary back, \
                      and start it with the same flags; its files are unchanged. Then move the data with `setstone migrate`"
                 );
-                sleep(limits::ETCD_PEERS_LOG_INTERVAL).await;
+                sleep(ETCD_PEERS_LOG_INTERVAL).await;
             }
-            sleep(limits::ETCD_PEERS_INTERVAL).await;
+            sleep(ETCD_PEERS_INTERVAL).await;
         }
     })))
 }

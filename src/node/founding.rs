@@ -6,6 +6,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -19,6 +20,9 @@ use crate::limits;
 use crate::membership::{FoundingCheck, Objection, Obstacle, Starter};
 use crate::status::Protection;
 use crate::supervisor::Task;
+
+/// Time after which a founder reports that the folder of its backups does not answer. Lists take well under a second.
+const FOUNDING_PATIENCE: Duration = Duration::from_secs(8);
 
 struct Checks {
     protection: Protection,
@@ -106,7 +110,7 @@ impl OwnBackups {
         loop {
             self.wanted.notified().await;
             let mut list = pin!(self.list());
-            let listing = if let Ok(listing) = timeout(limits::FOUNDING_PATIENCE, &mut list).await {
+            let listing = if let Ok(listing) = timeout(FOUNDING_PATIENCE, &mut list).await {
                 listing
             } else {
                 // The list goes on, because a large folder may need longer.

@@ -34,6 +34,10 @@ use crate::status::{self, Location, MemberStatus};
 use crate::storage::Log;
 use crate::supervisor::Supervisor;
 
+/// Time for which a write may be pending before the disk counts as stuck, and the liveness probe fails.
+const STORAGE_STUCK: Duration = Duration::from_secs(30);
+/// Number of election steps without a leader during which calls that require one still wait.
+const HAND_OVER_STEPS: u32 = 4;
 /// Interval between evaluations of readiness. Changes of the leader and of the start decision trigger
 /// additional ones. Each evaluation wakes an idle member.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -84,7 +88,7 @@ struct Flushes {
 
 impl Flushes {
     /// Returns whether entries are waiting for the disk and nothing has been flushed for
-    /// [`limits::STORAGE_STUCK`].
+    /// `STORAGE_STUCK`.
     fn is_stuck(&mut self, log: &Log) -> bool {
         let waits = log.last().is_some_and(|last| last.index > *log.durable().borrow());
         let flushes = log.stats().flushes;
@@ -93,7 +97,7 @@ impl Flushes {
             self.since = None;
             return false;
         }
-        self.since.get_or_insert_with(Instant::now).elapsed() > limits::STORAGE_STUCK
+        self.since.get_or_insert_with(Instant::now).elapsed() > STORAGE_STUCK
     }
 }
 
@@ -200,7 +204,7 @@ impl Health {
     pub(super) fn hand_over_left(&self) -> Duration {
         let started = self.gate.consensus().filter(|_| self.gate.is_caught_up());
         let step = started.map_or(Duration::ZERO, |consensus| consensus.peers.times().election_step);
-        (step * limits::HAND_OVER_STEPS).min(limits::HANDOVER_TIMEOUT).saturating_sub(self.leaderless_for())
+        (step * HAND_OVER_STEPS).min(limits::HANDOVER_TIMEOUT).saturating_sub(self.leaderless_for())
     }
 
     pub(super) fn set_folder_note(&self, note: Option<String>) {

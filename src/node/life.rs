@@ -4,6 +4,7 @@
 //! next start. `setstone serve` makes that start itself, or leaves it to the kubelet. For an embedded member it happens here.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
@@ -18,6 +19,9 @@ use crate::error::{Error, StartError};
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::supervisor::catch_panic;
+
+/// Pause before the second restart in a row. It doubles with each further one, 15 s in all.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
 
 /// What an instance starts from.
 pub(super) struct Plan {
@@ -222,7 +226,7 @@ async fn start(plan: &Plan, lasting: &Lasting) -> Result<Arc<Instance>, StartErr
 
 /// Returns the pause after `in_a_row` restarts, or `None` if there have been too many.
 fn pause_before_restart(in_a_row: u32) -> Option<std::time::Duration> {
-    (in_a_row < limits::RESTARTS).then(|| limits::RESTART_PAUSE * ((1 << in_a_row) / 2))
+    (in_a_row < limits::RESTARTS).then(|| RESTART_PAUSE * ((1 << in_a_row) / 2))
 }
 
 /// Returns the configuration of later instances. They keep the ports that the system chose for the first one.

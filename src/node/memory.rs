@@ -7,6 +7,11 @@ use crate::config::Config;
 use crate::limits;
 use crate::supervisor::Rounds;
 
+/// Memory of a member beside its indexes and its budget, in bytes: buffers, and what the allocator keeps.
+const BUFFERS_BYTES: u64 = 128 << 20;
+/// Memory of a member that knows neither a limit nor its machine's memory, in bytes: that of a small laptop.
+const ASSUMED_MEMORY_BYTES: u64 = 4 << 30;
+
 /// The sizes that do not change while a member runs, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Sizes {
@@ -26,12 +31,9 @@ impl Sizes {
     /// Returns the memory that the indexes may take.
     fn index_room(self, limit: Option<u64>) -> u64 {
         let budget = self.budget(limit) as u64;
-        let memory = limit.into_iter().chain(self.machine).min().unwrap_or(limits::ASSUMED_MEMORY_BYTES);
+        let memory = limit.into_iter().chain(self.machine).min().unwrap_or(ASSUMED_MEMORY_BYTES);
         // The quarter also covers the error of the estimate. Clients and buffers seldom take all of theirs at once.
-        memory
-            .saturating_sub(budget.max(memory / 4))
-            .saturating_sub(limits::BUFFERS_BYTES)
-            .max(memory / 8 * 3)
+        memory.saturating_sub(budget.max(memory / 4)).saturating_sub(BUFFERS_BYTES).max(memory / 8 * 3)
     }
 }
 

@@ -22,6 +22,12 @@ use crate::proto::peer::reports_server::{Reports, ReportsServer};
 use crate::proto::peer::{ReportRequest, ReportResponse};
 use crate::status::{MemberStatus, Problem};
 
+/// Time for another pod to report its state for the web page. It outlasts a busy machine, and is well below the 10 s for
+/// which the page waits.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Age up to which the reports of the pods are used again, so that many open pages ask the pods as often as one.
+const REPORT_AGE: Duration = Duration::from_secs(1);
+
 /// The other pods, and how to ask them.
 pub(super) struct Pods {
     disk: Arc<LocalDisk>,
@@ -50,7 +56,7 @@ impl Pods {
     pub(super) async fn reports(&self, own: impl FnOnce() -> Value) -> Value {
         let mut newest = self.newest.lock().await;
         if let Some((at, reports)) = &*newest
-            && at.elapsed() < limits::REPORT_AGE
+            && at.elapsed() < REPORT_AGE
         {
             return reports.clone();
         }
@@ -76,8 +82,7 @@ impl Pods {
         let directory = channels.book().directory();
         let (membership, desired) = (self.disk.disk().membership, self.disk.recorded());
         let others = others(directory, &membership, desired, &self.start.borrow().answers);
-        let answers =
-            join_all(others.values().map(|peer| report(channels, peer, limits::REPORT_TIMEOUT))).await;
+        let answers = join_all(others.values().map(|peer| report(channels, peer, REPORT_TIMEOUT))).await;
         let this = directory.own().ordinal;
         let mut pods =
             BTreeMap::from([(this, json!({ "ordinal": this, "isAnswering": true, "status": own() }))]);

@@ -15,6 +15,11 @@ use super::{Instance, lead};
 use crate::limits;
 use crate::membership::{self, Local as _, Verdict, verdict};
 
+/// Time for the other members to receive the answers to forwarded requests when a member stops.
+const FORWARDING_AT_STOP: Duration = Duration::from_secs(1);
+/// Maximum time for which a member that stops waits for the upload of the last changes.
+const UPLOAD_AT_STOP: Duration = Duration::from_secs(5);
+
 impl Instance {
     /// Stops the member in order, within the grace period or soon after `hurry` is cancelled. `last_writes` needs a
     /// member that still serves.
@@ -111,8 +116,7 @@ impl Instance {
     async fn finish_uploads(&self, deadline: Instant, hurry: &CancellationToken) {
         let Some(uploads) = self.uploads.get() else { return };
         let left = deadline.saturating_duration_since(Instant::now()).saturating_sub(limits::STOP_CLOSING);
-        let finished =
-            tokio::time::timeout(left.clamp(limits::STOP_STEP, limits::UPLOAD_AT_STOP), uploads.finish());
+        let finished = tokio::time::timeout(left.clamp(limits::STOP_STEP, UPLOAD_AT_STOP), uploads.finish());
         if !matches!(hurry.run_until_cancelled(finished).await, Some(Ok(()))) {
             tracing::warn!("the last changes may not be uploaded; the next leader uploads them");
         }
@@ -122,7 +126,7 @@ impl Instance {
     /// Unreachable followers are not waited for.
     async fn end_forwarding(&self, deadline: Instant, hurry: &CancellationToken) {
         let Some(consensus) = self.gate.consensus() else { return };
-        let until = deadline.min(Instant::now() + limits::FORWARDING_AT_STOP);
+        let until = deadline.min(Instant::now() + FORWARDING_AT_STOP);
         tokio::select! {
             _ = tokio::time::timeout_at(until, consensus.writes.end_forwarding()) => {}
             () = hurry.cancelled() => {}

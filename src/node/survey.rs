@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
@@ -15,6 +16,9 @@ use crate::metrics::Metrics;
 use crate::raft::Gate;
 use crate::status::{Link, Location, MemberStatus};
 use crate::supervisor::Duty;
+
+/// The same after a change. It doubles with each survey that finds none.
+const SURVEY_INTERVAL_CHANGED: Duration = Duration::from_secs(1);
 
 /// Task that keeps the survey in [`Health`] up to date.
 pub(super) struct Surveyor {
@@ -37,7 +41,7 @@ impl Surveyor {
     /// Runs until it is dropped.
     pub(super) async fn run(self) {
         self.gate.opened().await;
-        let (mut pause, mut processes) = (limits::SURVEY_INTERVAL_CHANGED, Vec::new());
+        let (mut pause, mut processes) = (SURVEY_INTERVAL_CHANGED, Vec::new());
         let (mut listed, mut listed_at) = (BTreeMap::new(), Instant::now());
         loop {
             let membership =
@@ -46,7 +50,7 @@ impl Surveyor {
             let process =
                 |status: &MemberStatus| (status.disk.node.clone(), status.disk.boot, status.serving);
             let before = std::mem::replace(&mut processes, statuses.values().map(process).collect());
-            pause = if before == processes { 2 * pause } else { limits::SURVEY_INTERVAL_CHANGED };
+            pause = if before == processes { 2 * pause } else { SURVEY_INTERVAL_CHANGED };
             pause = pause.min(limits::SURVEY_INTERVAL);
             // The list may lag behind a pod that has moved, so it is read several times after a change.
             if pause < limits::SURVEY_INTERVAL || listed_at.elapsed() >= limits::OWNER_INTERVAL_FOLLOWER {

@@ -1,6 +1,7 @@
 //! The threads that run an embedded member, and those that close it when its [`Node`](super::Node) is dropped.
 
 use std::sync::{Arc, LazyLock, mpsc};
+use std::time::Duration;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::{oneshot, watch};
@@ -11,6 +12,9 @@ use super::quiet;
 use crate::env::workers;
 use crate::error::{Error, StartError};
 use crate::limits;
+
+/// Time for a dropped node to close its disk. A large state takes seconds; a disk that hangs would take for ever.
+const CLOSE_AFTER_DROP: Duration = Duration::from_secs(30);
 
 /// Number of dropped nodes in this process that still hold their directories.
 static CLOSING: LazyLock<watch::Sender<usize>> = LazyLock::new(watch::Sender::default);
@@ -41,7 +45,7 @@ where
     F: Future<Output = Result<T, StartError>>,
 {
     let mut closing = CLOSING.subscribe();
-    let deadline = tokio::time::Instant::now() + limits::CLOSE_AFTER_DROP;
+    let deadline = tokio::time::Instant::now() + CLOSE_AFTER_DROP;
     loop {
         let are_closing = *closing.borrow_and_update() > 0;
         let started = start().await;
@@ -99,7 +103,7 @@ impl Home {
         }
         if proceeds && Handle::try_current().is_err() {
             // Nothing is ever sent.
-            let _ = ended.recv_timeout(limits::CLOSE_AFTER_DROP);
+            let _ = ended.recv_timeout(CLOSE_AFTER_DROP);
         }
     }
 }
@@ -153,7 +157,7 @@ fn close_aside(life: Arc<Life>, closing: Closing) {
 }
 
 async fn close(life: &Life) {
-    if tokio::time::timeout(limits::CLOSE_AFTER_DROP, life.close()).await.is_err() {
+    if tokio::time::timeout(CLOSE_AFTER_DROP, life.close()).await.is_err() {
         tracing::warn!("the dropped member did not close in time; its directory may stay locked");
     }
 }

@@ -1,9 +1,14 @@
 //! Faults that clients do not notice yet: damage, missing members, broken links, unusable TLS files or backup keys, and
 //! lost audit lines.
 
+use std::time::Duration;
+
 use super::codes::Code;
 use crate::limits;
 use crate::status::{BrokenLink, MemberStatus, MissingMembers, Problem, UnusableCertificate};
+
+/// Time for which the TLS files of a port may be unusable. A rotation replaces them one after the other.
+const ROTATION_PATIENCE: Duration = Duration::from_secs(30);
 
 pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
     let (name, mut found) = (&status.name, Vec::new());
@@ -30,7 +35,7 @@ pub(super) fn of_faults(status: &MemberStatus) -> Vec<Problem> {
         found.push(Code::VoterLags.at(voter, text));
     }
     for UnusableCertificate { port, error, seconds } in &status.unusable_certificates {
-        if *seconds >= limits::ROTATION_PATIENCE.as_secs() {
+        if *seconds >= ROTATION_PATIENCE.as_secs() {
             let text = format!("the changed TLS files of the {port} port cannot be used: {error}");
             found.push(Code::CertificateUnusable.at(name, text));
         }

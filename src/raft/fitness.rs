@@ -10,6 +10,11 @@ use crate::dismissal::{Faults, Partition};
 use crate::identity::NodeId;
 use crate::limits;
 
+/// Minimum time between two leadership transfers that happen because followers cannot connect to the leader.
+const REACH_PAUSE: Duration = Duration::from_secs(10);
+/// Minimum time between two such hand-overs of one member. So leadership does not circle if all members stall.
+const STALL_PAUSE: Duration = Duration::from_mins(10);
+
 /// What the probes of a member observe. The texts are for people.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Observed {
@@ -90,8 +95,8 @@ impl Cause {
             Self::Membership | Self::DamagedState => Duration::ZERO,
             Self::MissingKey => limits::MISSING_KEY_INTERVAL,
             Self::SickDisk | Self::Quarantine => limits::HANDOVER_TIMEOUT,
-            Self::Unreachable => limits::REACH_PAUSE,
-            Self::Stalled => limits::STALL_PAUSE,
+            Self::Unreachable => REACH_PAUSE,
+            Self::Stalled => STALL_PAUSE,
             Self::ShortOfSpace => limits::SHORTAGE_PAUSE,
         }
     }

@@ -58,11 +58,15 @@ use crate::budget::{Budget, Share};
 use crate::env::{steps, workers};
 use crate::error::Error;
 use crate::identity::Level;
-use crate::limits::{self, Threshold};
+use crate::limits::Threshold;
 use crate::mvcc::{self, Area, History, HistoryError, State, layout};
 use crate::proto::log;
 use crate::storage::engine::SMALL_STATE;
 use crate::storage::{self, Engine};
+
+/// Number of items that one step removes from a replaced content. It needs no lookups, so a step can be larger
+/// than one of compaction.
+const SWEEP_STEP_ITEMS: usize = 256;
 
 /// The engine keeps the history, and nothing else, in pages. These two kinds of keys are next to the border.
 const _: () = {
@@ -422,7 +426,7 @@ impl Machine {
             return Ok(false);
         }
         let needed = self.views.oldest().unwrap_or(i64::MAX);
-        let step = match state.sweep_step(&self.history, limits::SWEEP_STEP_ITEMS) {
+        let step = match state.sweep_step(&self.history, SWEEP_STEP_ITEMS) {
             Ok(None) => {
                 state.compaction_step_up_to(&self.history, Threshold::CompactionStepRecords.get(), needed)
             }

@@ -5,6 +5,10 @@ use std::time::Duration;
 use crate::dismissal::{Link, Partition};
 use crate::limits;
 
+/// Time for which that link must stay overdue beside a working leader, without the slack. With the timeout before it, a
+/// session of 10 s has 3 s left to move.
+const PARTITION_TIME: Duration = Duration::from_secs(1);
+
 /// What a member sees in one check. Checks follow each other after [`limits::LINK_CHECK_INTERVAL`].
 #[derive(Clone, Copy, Debug)]
 pub(in crate::raft) struct Check {
@@ -42,8 +46,8 @@ impl LinkMonitor {
     pub(in crate::raft) fn next(&mut self, check: Check) -> Option<Partition> {
         let Check { hears_leader, reaches_leader, is_spared, slack } = check;
         // The timeout may have passed during an election, and the new leader must still connect.
-        let is_unheard = self.unheard.next(is_spared && !hears_leader) > limits::PARTITION_TIME + slack;
-        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > limits::PARTITION_TIME;
+        let is_unheard = self.unheard.next(is_spared && !hears_leader) > PARTITION_TIME + slack;
+        let is_unreached = self.unreached.next(is_spared && !reaches_leader) > PARTITION_TIME;
         let has_lapsed = self.without_evidence.next(!is_spared) > limits::EVIDENCE_LAPSE + slack;
         if is_unheard {
             self.verdict = Some(Link::BrokenFromLeader);

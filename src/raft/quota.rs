@@ -21,6 +21,11 @@ use crate::mvcc::command::{Command, Refusal};
 use crate::mvcc::restore::RestoreCommand;
 use crate::status::{Quota, QuotaUse};
 
+/// Time for which a delete waits for a round of reclaiming to refill the reserve. It is shorter than etcdctl's time-out.
+const RESERVE_PATIENCE: Duration = Duration::from_secs(3);
+/// Room below its quota without which a standby counts as full, in bytes: the cost of a small write.
+const STANDBY_LEAST_ROOM_BYTES: u64 = 1 << 10;
+
 /// Whether a write fits below the quota.
 pub(super) enum Fit<'a> {
     /// The caller keeps the reservation until the write has its answer.
@@ -110,7 +115,7 @@ impl QuotaKeeper {
     /// Holds a delete while the reserve has only what compaction needs, because a deletion takes space until it is
     /// compacted. Refuses it if the reserve does not recover, and there is history to compact.
     async fn wait_for_reserve(&self) -> Result<(), Error> {
-        let deadline = Instant::now() + limits::RESERVE_PATIENCE;
+        let deadline = Instant::now() + RESERVE_PATIENCE;
         while self.holds_deletes() {
             if Instant::now() >= deadline {
                 let figures = self.core.machine().figures();
@@ -151,7 +156,7 @@ impl QuotaKeeper {
         let used_bytes =
             if room.headroom.is_enabled() { machine.figures().history_bytes } else { self.used_bytes() };
         let seconds = room.full_since.lock().map_or(0, |since| since.elapsed().as_secs());
-        (quota_bytes.saturating_sub(used_bytes) < limits::STANDBY_LEAST_ROOM_BYTES).then_some(QuotaUse {
+        (quota_bytes.saturating_sub(used_bytes) < STANDBY_LEAST_ROOM_BYTES).then_some(QuotaUse {
             used_bytes,
             quota_bytes,
             seconds,

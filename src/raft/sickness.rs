@@ -14,6 +14,11 @@ use crate::identity::NodeId;
 use crate::limits;
 use crate::storage::log::DiskTimes;
 
+/// Time for which a disk that was slow, or has hung repeatedly, must be well before its member serves clients again.
+const WELL_DISK_TIME: Duration = Duration::from_secs(10);
+/// Time after a member's return in which a hang counts as repeated.
+const RELAPSE_TIME: Duration = Duration::from_mins(1);
+
 /// What is wrong with a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Symptom {
@@ -122,16 +127,16 @@ impl DiskMonitor {
 
     /// Returns the end of a sickness that shows `symptom` now. A first hang keeps its member out no longer than it lasts.
     fn end_of(&self, symptom: Symptom, now: Instant) -> Instant {
-        let repeats = self.returned.is_some_and(|returned| now - returned < limits::RELAPSE_TIME)
+        let repeats = self.returned.is_some_and(|returned| now - returned < RELAPSE_TIME)
             || self.verdict.is_some_and(|before| now < before.until);
-        if repeats || matches!(symptom, Symptom::Slow(_)) { now + limits::WELL_DISK_TIME } else { now }
+        if repeats || matches!(symptom, Symptom::Slow(_)) { now + WELL_DISK_TIME } else { now }
     }
 }
 
 /// Continues a sentence that begins with the disk.
 impl fmt::Display for Sickness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (millis, wait) = (self.symptom.delay().as_millis(), limits::WELL_DISK_TIME.as_secs());
+        let (millis, wait) = (self.symptom.delay().as_millis(), WELL_DISK_TIME.as_secs());
         match (self.has_passed, self.symptom) {
             (false, Symptom::Hangs(_)) => write!(f, "hangs: a write has waited for {millis} ms"),
             (false, Symptom::Slow(_)) => {
@@ -206,12 +211,12 @@ mod tests {
     fn a_member_returns_at_once_after_a_first_hang_and_later_after_the_next() {
         let (mut monitor, sound, start) = (DiskMonitor::default(), peers(&[2, 2]), Instant::now());
         let mut is_out = |symptom, after| monitor.next(symptom, &sound, start + after).is_some();
-        let (hangs, well) = (Some(Symptom::Hangs(ms(900))), limits::WELL_DISK_TIME);
+        let (hangs, well) = (Some(Symptom::Hangs(ms(900))), WELL_DISK_TIME);
         assert!(is_out(hangs, ms(0)) && is_out(hangs, ms(200)) && !is_out(None, ms(400)));
         assert!(
             is_out(hangs, ms(5_000)) && is_out(None, ms(4_999) + well) && !is_out(None, ms(5_000) + well)
         );
-        let later = ms(5_000) + well + limits::RELAPSE_TIME;
+        let later = ms(5_000) + well + RELAPSE_TIME;
         assert!(is_out(hangs, later) && !is_out(None, later + ms(200)), "the hangs before are forgotten");
     }
 
@@ -226,7 +231,7 @@ mod tests {
         assert!(stays_out(slow, &[2, 30], ms(200)), "one write of a peer was a little late");
         assert!(!stays_out(slow, &[2, 140], ms(200)), "a peer is as slow");
         assert!(!stays_out(slow, &[2], ms(200)), "a peer does not answer");
-        assert!(stays_out(None, &[2, 2], ms(200)) && !stays_out(None, &[2, 2], limits::WELL_DISK_TIME));
+        assert!(stays_out(None, &[2, 2], ms(200)) && !stays_out(None, &[2, 2], WELL_DISK_TIME));
     }
 
     #[test]

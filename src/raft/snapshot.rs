@@ -39,7 +39,6 @@ use super::machine::{Machine, MachineError};
 use super::types::{self, SnapshotMeta, StoredMembership, TypeConfig};
 use crate::env::{Tasks, run_blocking};
 use crate::identity::{ClusterId, Lineage};
-use crate::limits;
 use crate::metrics::Metrics;
 use crate::storage::snapshot::{Arrival, SnapshotError, SnapshotHeader, SnapshotReader};
 use crate::storage::{self, Snapshots};
@@ -51,6 +50,10 @@ pub(super) use receiving::receive;
 pub(crate) use scrubbing::Scrubbed;
 pub(crate) use sending::send;
 pub(crate) use transfer::Transfer;
+
+/// The log between two linked snapshots is at least this many times as large as the list of pages that each one writes.
+/// The list has a hundredth of the store's size, so the log stays near a twenty-fifth of it.
+const LOG_PER_PAGE_LIST: u64 = 4;
 
 /// A snapshot in openraft's form.
 pub type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFile>;
@@ -216,7 +219,7 @@ impl Store {
     /// Size of the log that is worth the cost of another snapshot like the newest one, in bytes.
     pub(super) fn worth_of_log(&self) -> u64 {
         let Lengths { all, own } = self.newest.lock().as_ref().map_or_default(|(_, lengths)| *lengths);
-        own.saturating_mul(limits::LOG_PER_PAGE_LIST).min(all)
+        own.saturating_mul(LOG_PER_PAGE_LIST).min(all)
     }
 
     /// Notes that the engine has rewritten its files.

@@ -19,6 +19,8 @@ use crate::mvcc::command::Refusal;
 use crate::storage::engine::EngineError;
 use crate::supervisor::{Rounds, ShortDuty, Task};
 
+/// Time for which the removal of compacted records may wait for readers, such as a slow backup.
+const COMPACTION_BLOCKED: Duration = Duration::from_hours(1);
 /// Time between two checks of the cache of pairs.
 const CACHE_INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two checks whether the key index should be copied.
@@ -208,7 +210,7 @@ async fn compact(keeper: Arc<StateKeeper>, mut rounds: CompactionRounds) {
         if !is_blocked {
             duty.rests(COMPACTION_INTERVAL);
         } else if !was_blocked {
-            duty.begins_step(limits::COMPACTION_BLOCKED);
+            duty.begins_step(COMPACTION_BLOCKED);
         }
         if keeper.core.machine().has_space_to_return() {
             duty.begins_step(keeper.core.slowest_pass());

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -23,11 +24,15 @@ use super::space::plan::{self, Settings, Usage};
 use super::writes::Writes;
 use crate::env::files::Space;
 use crate::identity::NodeId;
-use crate::limits::{DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR, DISK_LOOK_TIMEOUT};
+use crate::limits::{DISK_LOOK_INTERVAL, DISK_LOOK_INTERVAL_NEAR};
 use crate::mvcc::State;
 use crate::mvcc::alarm::{Alarm, AlarmCommand, AlarmKind, Cause};
 use crate::storage::engine::RoundCost;
 use crate::supervisor::Task;
+
+/// Time for one check of the free space. If the volume does not answer in this time, its free space counts as
+/// unknown.
+const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The parts that the task uses.
 pub(super) struct VolumeParts {

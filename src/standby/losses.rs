@@ -1,5 +1,7 @@
 //! What a forced promotion, a drill or a reload would give up. Changes nothing.
 
+use std::time::Duration;
+
 use serde_json::json;
 use tokio::time::timeout;
 
@@ -10,9 +12,11 @@ use super::sides::target::Target;
 use super::sides::{descent, roles, verdict};
 use crate::client::{Client as _, Consistency, Range, Remote};
 use crate::error::Error;
-use crate::limits;
 use crate::mvcc::role::{NO_SOURCE, describe};
 use crate::proto::standby::{Promotion, RoleState};
+
+/// Time for which a forced promotion waits for the revision of the source before it asks the operator. Clients wait too.
+const STANDBY_GLANCE: Duration = Duration::from_secs(2);
 
 /// Describes the loss by a forced promotion; `None` if the cluster is a primary already.
 pub(super) async fn of_force(old: Option<&SourceCluster>, to: &mut Target) -> Result<Option<Done>, Error> {
@@ -78,7 +82,7 @@ pub(super) async fn of_drill(to: &mut Target) -> Result<Done, Error> {
 async fn glance(old: &SourceCluster) -> Result<(Option<i64>, String), Error> {
     // The probe repeats its call until the timeout, and so hides the reason.
     let (probed, tls_error) =
-        futures::join!(timeout(limits::STANDBY_GLANCE, old.probe()), old.tls_error(limits::STANDBY_GLANCE));
+        futures::join!(timeout(STANDBY_GLANCE, old.probe()), old.tls_error(STANDBY_GLANCE));
     Ok(match probed {
         Ok(Ok((_, theirs))) => {
             let state = if theirs.is_writable() { "still accepts writes, and is" } else { "is" };
@@ -90,7 +94,7 @@ async fn glance(old: &SourceCluster) -> Result<(Option<i64>, String), Error> {
         }
         Err(_) => {
             tls_error.as_ref().map_or(Ok(()), forced::check_may_be_lost)?;
-            (None, format!("may still accept writes, but gives no answer in {:?}", limits::STANDBY_GLANCE))
+            (None, format!("may still accept writes, but gives no answer in {STANDBY_GLANCE:?}"))
         }
     })
 }

@@ -11,8 +11,11 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::error::shortened;
-use crate::limits;
 use crate::status::DutyStatus;
+
+/// Number of failed rounds in a row after which progress counts only in a round that gets further. Each round may fail at
+/// its last step.
+const DUTY_FAILED_ROUNDS: u32 = 2;
 
 /// Handle with which a task reports its rounds. Clones share the row. A new duty is due at once.
 #[derive(Clone, Debug)]
@@ -67,7 +70,7 @@ impl Duty {
         // A round may begin early.
         row.due = row.due.min(now);
         let took = now.saturating_sub(*row.began.get_or_insert(now));
-        if row.failures < limits::DUTY_FAILED_ROUNDS || took > 2 * row.longest_failure {
+        if row.failures < DUTY_FAILED_ROUNDS || took > 2 * row.longest_failure {
             row.works_until = now.saturating_add(longest);
         }
     }

@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use self::Kind::{Duty, Other, Vital};
-use crate::limits::{AUDIT_PATIENCE, DUTY_PATIENCE, DUTY_PATIENCE_LONG, UPLOAD_LAG_MAX};
+use crate::limits::{DUTY_PATIENCE_LONG, UPLOAD_LAG_MAX};
+
+/// Time for which the row of the inspection may be late. Two inspections fit into it.
+const AUDIT_PATIENCE: Duration = Duration::from_secs(30);
+/// Time for which a duty with short rounds may be late. It covers several elections, and several attempts that time out.
+const DUTY_PATIENCE: Duration = Duration::from_mins(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {

@@ -22,6 +22,15 @@ use crate::proto::traces::{
 };
 use crate::transport::channel;
 
+/// Number of spans in one request to the collector.
+const TRACE_BATCH: usize = 512;
+/// Time for which a span waits for others, so that they are sent together.
+const TRACE_DELAY: Duration = Duration::from_secs(1);
+/// Maximum time for a request to the collector.
+const TRACE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time after the first attempt within which a request is repeated. It covers a restart of the collector.
+const TRACE_RETRY_TIME: Duration = Duration::from_mins(1);
+
 /// Sends the spans of a member to the collector.
 #[derive(Debug)]
 pub struct Exporter {
@@ -82,9 +91,9 @@ impl Exporter {
         let spans: Vec<_> = batch.into_iter().map(Span::encoded).collect();
         for retries in 0.. {
             let is_last = closing.is_cancelled();
-            let limit = if is_last { limits::STOP_STEP } else { limits::TRACE_TIMEOUT };
+            let limit = if is_last { limits::STOP_STEP } else { TRACE_TIMEOUT };
             let Err(status) = self.send(spans.clone(), limit).await else { return };
-            let left = limits::TRACE_RETRY_TIME.saturating_sub(began.elapsed());
+            let left = TRACE_RETRY_TIME.saturating_sub(began.elapsed());
             let pause = retry::pause(&status, retries, self.random.next_u64());
             let Some(pause) = pause.filter(|pause| !is_last && *pause <= left) else {
                 return self.count_lost(count, status.message());
@@ -120,8 +129,8 @@ impl Exporter {
 async fn gather(queue: &mut mpsc::Receiver<Span>, batch: &mut Vec<Span>) {
     let Some(first) = queue.recv().await else { return };
     batch.push(first);
-    let deadline = Instant::now() + limits::TRACE_DELAY;
-    while batch.len() < limits::TRACE_BATCH {
+    let deadline = Instant::now() + TRACE_DELAY;
+    while batch.len() < TRACE_BATCH {
         match timeout_at(deadline, queue.recv()).await {
             Ok(Some(span)) => batch.push(span),
             Ok(None) | Err(_) => return,

@@ -24,7 +24,9 @@ use span::Span;
 
 use crate::config::Traces;
 use crate::env::{Clock, Env, Random};
-use crate::limits;
+
+/// Number of spans that wait to be sent. Further ones are lost.
+const TRACE_QUEUE: usize = 2048;
 
 /// Decides which calls are traced, and takes their spans.
 #[derive(Clone)]
@@ -50,7 +52,7 @@ impl Tracer {
     /// Returns the tracer of a member, and the task that sends its spans. Counts in `lost` the spans that do not
     /// reach the collector.
     pub fn new(traces: &Traces, env: &Env, lost: Counter) -> (Self, Exporter) {
-        let (spans, queue) = mpsc::channel(limits::TRACE_QUEUE);
+        let (spans, queue) = mpsc::channel(TRACE_QUEUE);
         let exporter = Exporter::new(traces, env, queue, lost.clone());
         let (clock, random) = (env.clock.clone(), env.random.clone());
         (Self { spans, lost, per_million: traces.per_million, clock, random }, exporter)

@@ -6,8 +6,10 @@ use std::time::Duration;
 use prost::Message;
 use tonic::{Code, Status};
 
-use crate::limits;
-
+/// Longest pause before the first repetition of a request to the collector. It doubles with each further one.
+const TRACE_RETRY_FIRST: Duration = Duration::from_secs(1);
+/// Maximum of that pause, unless the collector asks for a longer one.
+const TRACE_RETRY_MAX: Duration = Duration::from_secs(30);
 /// Name of the detail with which a collector throttles its clients.
 const RETRY_INFO: &str = "/google.rpc.RetryInfo";
 
@@ -66,8 +68,7 @@ pub(super) fn pause(status: &Status, retries: u32, random: u64) -> Option<Durati
         // tonic reports a broken connection with various codes. A status from the collector has no source.
         _ => status.source().is_some(),
     };
-    let longest =
-        limits::TRACE_RETRY_FIRST.saturating_mul(2_u32.saturating_pow(retries)).min(limits::TRACE_RETRY_MAX);
+    let longest = TRACE_RETRY_FIRST.saturating_mul(2_u32.saturating_pow(retries)).min(TRACE_RETRY_MAX);
     let backoff = longest * (500 + (random % 501) as u32) / 1_000;
     may_pass.then(|| backoff.max(requested.unwrap_or_default()))
 }

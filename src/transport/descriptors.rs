@@ -11,6 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
@@ -23,6 +24,15 @@ use crate::env::{Listener, Stream};
 use crate::limits::{self, PerAddress};
 use crate::metrics::{Metrics, RefusedConnections};
 use crate::transport::writes_through::writes_through;
+
+/// Number of descriptors that no connection gets, beside those for the open files. They cover the runtime, the
+/// listening sockets, DNS, the API server, object stores, and the files that storage opens within
+/// [`DESCRIPTOR_CHECK_INTERVAL`].
+const SPARE_DESCRIPTORS: usize = 128;
+/// Interval in which a port closes the connections whose descriptors storage needs.
+const DESCRIPTOR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of open files that no store reaches. With files of 16 MiB, it would have a terabyte.
+const MOST_OPEN_FILES: usize = 65_536;
 
 /// Maximum number of descriptors of a member.
 #[derive(Clone, Copy, Debug)]
@@ -41,7 +51,7 @@ impl DescriptorLimit {
     /// more, for a snapshot or a backup. Some clients are always admitted, so that an operator can shrink the store.
     fn clients(self, files: usize) -> usize {
         let outgoing = self.peers() / 2;
-        let reserved = self.peers() + outgoing + self.admin() + limits::SPARE_DESCRIPTORS + 2 * files;
+        let reserved = self.peers() + outgoing + self.admin() + SPARE_DESCRIPTORS + 2 * files;
         self.0.saturating_sub(reserved).max(self.0 / 32)
     }
 
@@ -67,7 +77,7 @@ impl DescriptorLimit {
         metrics: &Metrics,
     ) {
         // With the usual limit of a container, the ports' own limits are enough.
-        if self.clients(limits::MOST_OPEN_FILES) < limits::CLIENT_CONNECTIONS * listeners.len() {
+        if self.clients(MOST_OPEN_FILES) < limits::CLIENT_CONNECTIONS * listeners.len() {
             Share::new("client", move || self.clients(files()), usize::MAX, metrics).limit(listeners);
         }
     }
@@ -180,8 +190,7 @@ impl Listener for Limited {
         Box::pin(async move {
             loop {
                 self.share.evict();
-                let accepted =
-                    tokio::time::timeout(limits::DESCRIPTOR_CHECK_INTERVAL, self.listener.accept());
+                let accepted = tokio::time::timeout(DESCRIPTOR_CHECK_INTERVAL, self.listener.accept());
                 let Ok(accepted) = accepted.await else { continue };
                 let (stream, from) = accepted?;
                 if let Some(stream) = self.share.admit(stream, from.ip()) {
@@ -268,7 +277,7 @@ mod tests {
     }
 
     async fn accepted(port: &dyn Listener) -> Option<Box<dyn Stream>> {
-        let accepted = tokio::time::timeout(limits::DESCRIPTOR_CHECK_INTERVAL * 2, port.accept()).await;
+        let accepted = tokio::time::timeout(DESCRIPTOR_CHECK_INTERVAL * 2, port.accept()).await;
         accepted.ok().map(|accepted| accepted.unwrap().0)
     }
 
@@ -278,7 +287,7 @@ mod tests {
             for files in [0, limit / 32, limit / 16] {
                 let budget = DescriptorLimit(limit);
                 let connections = budget.clients(files) + budget.peers() * 3 / 2 + budget.admin();
-                assert!(connections + 2 * files + limits::SPARE_DESCRIPTORS <= limit, "{limit} {files}");
+                assert!(connections + 2 * files + SPARE_DESCRIPTORS <= limit, "{limit} {files}");
             }
         }
         assert_eq!((DescriptorLimit(1_024).clients(10), DescriptorLimit(1_024).clients(1_000)), (620, 32));

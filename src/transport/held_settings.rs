@@ -13,6 +13,8 @@ use super::first_bytes::Rewound;
 use crate::dismissal::Dismissal;
 use crate::limits;
 
+/// Time for which a member that has dismissed its clients waits for the first request of an HTTP/2 connection.
+const FIRST_REQUEST_TIME: Duration = Duration::from_millis(200);
 /// Time after a serializable read for which the wait is short. That quadruples the failures of clients with all endpoints.
 const SHORT_WAIT_AFTER_READ: Duration = Duration::from_secs(10);
 
@@ -63,7 +65,7 @@ pub(super) async fn while_cut_off(
 
 /// Returns an HTTP/2 connection if its client sends a request without waiting for the server, as probes do.
 pub(super) async fn with_first_request(mut stream: Rewound) -> Option<Rewound> {
-    timeout(limits::FIRST_REQUEST_TIME, stream.wait_for_request()).await.ok()?.ok()?;
+    timeout(FIRST_REQUEST_TIME, stream.wait_for_request()).await.ok()?.ok()?;
     Some(stream)
 }
 

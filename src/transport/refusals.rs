@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::limits;
 use crate::metrics::Metrics;
+
+/// Minimum interval between log messages about refused connections, for each reason.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Reason for refusing a connection before its first request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -88,7 +91,7 @@ impl Refusals {
         self.metrics.refused_connection(self.port, reason).inc();
         let now = Instant::now();
         let mut last_logged = self.last_logged.lock();
-        let is_new = last_logged.get(&why).is_none_or(|last| now - *last >= limits::REFUSAL_LOG_INTERVAL);
+        let is_new = last_logged.get(&why).is_none_or(|last| now - *last >= REFUSAL_LOG_INTERVAL);
         if is_new {
             last_logged.insert(why, now);
             tracing::warn!(port = self.port, %from, reason, %detail, "a connection is refused");

@@ -48,6 +48,13 @@ use crate::env::observer;
 use crate::env::{Listener, Stream};
 use crate::limits;
 
+/// Maximum size of the answers that wait on one HTTP/2 stream for a client that does not read, in bytes.
+const HTTP2_SEND_BUFFER: usize = 256 << 10;
+/// Pause after the system failed to accept a connection, for example because no file descriptors are left.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+/// HTTP/2 flow-control window of a client's connection, in bytes. h2 closes a connection whose unread small frames,
+/// at 256 bytes each, exceed half of its window (`DataFrameBudget`). This fits a stream's window of renewals.
+const CLIENT_CONNECTION_WINDOW: u32 = 16 << 20;
 /// Time for the first bytes of a new connection when the port stops. A client that has sent a request is told that it was
 /// not carried out.
 const FIRST_BYTES_AT_STOP: Duration = Duration::from_millis(100);
@@ -209,7 +216,7 @@ pub(crate) async fn serve<O, S>(
             Ok((stream, from)) => take(stream, from),
             Err(error) => {
                 tracing::warn!(port = port.name, %error, "a connection could not be accepted");
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
+                tokio::time::sleep(ACCEPT_BACKOFF).await;
             }
         }
     }
@@ -249,11 +256,11 @@ fn http2_settings(calls: &Calls, streams: u32, pings: Pings) -> http2::Builder<C
         .auto_date_header(false)
         .adaptive_window(false)
         .initial_stream_window_size(limits::HTTP2_STREAM_WINDOW)
-        .initial_connection_window_size(limits::CLIENT_CONNECTION_WINDOW)
+        .initial_connection_window_size(CLIENT_CONNECTION_WINDOW)
         .max_pending_accept_reset_streams(limits::CANCELLED_CALLS)
         .max_local_error_reset_streams(limits::RESET_STREAMS)
         .max_concurrent_streams(streams)
-        .max_send_buf_size(limits::HTTP2_SEND_BUFFER)
+        .max_send_buf_size(HTTP2_SEND_BUFFER)
         .max_header_list_size(limits::REQUEST_HEADER_BYTES)
         .keep_alive_interval(pings.period())
         .keep_alive_timeout(pings.timeout);

@@ -12,7 +12,10 @@ use bytes::Bytes;
 
 use super::phases::Reconnection;
 use crate::budget::{Charge, Share, Use, User, Window};
-use crate::limits;
+
+/// Size below which an answer does not count towards the memory budget, in bytes. The number of streams limits small
+/// answers, and counting costs an allocation.
+const UNCOUNTED_ANSWER_BYTES: usize = 256;
 
 /// Unread bytes on one connection. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -109,7 +112,7 @@ impl Answers {
 
     /// Returns the same bytes, which count until they are dropped. Small responses are not counted.
     pub fn count(&self, bytes: Bytes) -> Bytes {
-        if bytes.len() < limits::UNCOUNTED_ANSWER_BYTES {
+        if bytes.len() < UNCOUNTED_ANSWER_BYTES {
             return bytes;
         }
         counted(bytes, self.share.charge(Use::Passing(self.window), 0))
@@ -124,6 +127,7 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
+    use crate::limits;
     use futures::FutureExt as _;
 
     use super::*;

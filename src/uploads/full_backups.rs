@@ -28,6 +28,10 @@ use crate::mvcc::conditions::Uploads;
 use crate::raft::backup::Backup;
 use crate::supervisor::{Duty, Task};
 
+/// Maximum time for which a backup waits until a new leader has begun its timeline. A leader without the
+/// settings of backups never does.
+const TIMELINE_PATIENCE: Duration = Duration::from_secs(10);
+
 /// The member that makes backups.
 trait Member: Send + Sync {
     /// Returns the branch to which the state belongs, and the member's ordinal.
@@ -67,7 +71,7 @@ impl Member for Uploading {
 
     fn backup(&self) -> BoxFuture<'_, Result<(Backup, Label), Error>> {
         Box::pin(async move {
-            let until = Instant::now() + limits::TIMELINE_PATIENCE;
+            let until = Instant::now() + TIMELINE_PATIENCE;
             self.reads.barrier().await?;
             // A copy of the volumes must not make a backup in the timeline of the original.
             while self.awaits_leader() && Instant::now() < until {

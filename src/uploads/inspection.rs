@@ -15,6 +15,9 @@ use crate::backups::place::{PlaceError, ReadError};
 use crate::limits;
 use crate::mvcc::State;
 
+/// Number of older parts that one such check lists again. They take turns, so that its cost is bounded.
+const AUDIT_OLD_PARTS: usize = 4;
+
 /// The lists of parts that the next inspection takes as they are.
 #[derive(Default)]
 struct Remembered {
@@ -37,9 +40,9 @@ impl Remembered {
         let is_needed = |pieces: &[PieceName]| pieces.last().is_none_or(|last| last.to >= self.backup);
         let needed: Vec<&Part> =
             listed.iter().filter(|(_, pieces)| is_needed(pieces)).map(|(part, _)| part).collect();
-        let old = needed.iter().cycle().skip(self.turn % needed.len().max(1)).take(limits::AUDIT_OLD_PARTS);
+        let old = needed.iter().cycle().skip(self.turn % needed.len().max(1)).take(AUDIT_OLD_PARTS);
         let outdated: Vec<Part> = own.chain(old.copied()).chain(&self.open).copied().collect();
-        self.turn = self.turn.wrapping_add(limits::AUDIT_OLD_PARTS);
+        self.turn = self.turn.wrapping_add(AUDIT_OLD_PARTS);
         listed.retain(|part, _| !outdated.contains(part));
         listed
     }

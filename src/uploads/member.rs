@@ -28,6 +28,9 @@ use crate::mvcc::timeline::Timeline;
 use crate::raft::{Backups, Core, Leadership, Peers, Reads, Writes};
 use crate::supervisor::{Duty, ShortDuty, Task};
 
+/// Interval at which a member without backups looks for a failure whose reporter has left. It seldom wakes an idle member.
+const ORPHANED_FAILURE_INTERVAL: Duration = Duration::from_mins(1);
+
 /// The world of the uploads.
 #[derive(Clone)]
 pub(crate) struct Surroundings {
@@ -136,7 +139,7 @@ pub(super) fn has_reported(core: &Core, uploads: Uploads) -> bool {
 /// Ends the failures that were reported before backups were switched off. No upload would end them.
 pub(super) fn end_reports(core: &Arc<Core>, reads: &Arc<Reads>, writes: &Arc<Writes>) {
     let (member, reads, writes) = (core.clone(), reads.clone(), writes.clone());
-    core.ticker().add(ShortDuty::OldReports, limits::ORPHANED_FAILURE_INTERVAL, async move |rounds| {
+    core.ticker().add(ShortDuty::OldReports, ORPHANED_FAILURE_INTERVAL, async move |rounds| {
         let is_due = || Uploads::ALL.into_iter().any(|uploads| has_reported(&member, uploads));
         loop {
             if is_due() && reads.barrier().await.is_ok() && is_due() {

@@ -10,10 +10,14 @@ use tokio::time::{Instant, sleep};
 
 use super::member::Uploading;
 use crate::backups::folder::Catalog;
-use crate::limits::{self, UPLOAD_PROOF_INTERVAL as INTERVAL};
+use crate::limits;
 use crate::mvcc::conditions::Uploads;
 use crate::supervisor::Duty;
 
+/// Interval at which a member updates its row for the uploads of changes.
+const UPLOAD_PROOF_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which a follower lists a folder again that lacks the uploads of its leader.
+const UPLOAD_PROOF_RETRY: Duration = Duration::from_secs(5);
 const NO_UPLOADS: &str = "the leader has uploaded no changes to this member's folder of backups; give all members \
                           the same --backup-to and --backup-changes";
 
@@ -21,34 +25,34 @@ impl Uploading {
     /// Keeps the row current, until consensus ends.
     pub(super) async fn prove_uploads(&self, duty: &Duty) {
         let (mut proven_term, mut last_lag, mut next_list) = (None, Duration::ZERO, Instant::now());
-        duty.rests(INTERVAL);
+        duty.rests(UPLOAD_PROOF_INTERVAL);
         loop {
-            sleep(INTERVAL).await;
+            sleep(UPLOAD_PROOF_INTERVAL).await;
             let Some(term) = self.led_term() else {
-                duty.rests(INTERVAL);
+                duty.rests(UPLOAD_PROOF_INTERVAL);
                 continue;
             };
-            if self.mirror_failure(&[Uploads::Changes], duty, INTERVAL) {
+            if self.mirror_failure(&[Uploads::Changes], duty, UPLOAD_PROOF_INTERVAL) {
                 continue;
             }
             if self.uploads() {
                 let lag = self.backlog_age();
                 if lag < limits::PIECE_LATE && self.progress.unbased.get().is_none() {
-                    duty.succeeded(INTERVAL);
+                    duty.succeeded(UPLOAD_PROOF_INTERVAL);
                 } else if lag < last_lag.max(limits::PIECE_LATE) {
                     // Unlike `progressed`, this also counts after the failures of an earlier leader.
-                    duty.rests(INTERVAL);
+                    duty.rests(UPLOAD_PROOF_INTERVAL);
                 }
                 last_lag = lag;
             } else if proven_term == Some(term) {
                 // That leader reports its own failures.
-                duty.rests(INTERVAL);
+                duty.rests(UPLOAD_PROOF_INTERVAL);
             } else if !self.core.is_leader() && Instant::now() >= next_list {
-                next_list = Instant::now() + limits::UPLOAD_PROOF_RETRY;
+                next_list = Instant::now() + UPLOAD_PROOF_RETRY;
                 match self.find_part_of(term).await {
                     Ok(()) => {
                         proven_term = Some(term);
-                        duty.succeeded(INTERVAL);
+                        duty.succeeded(UPLOAD_PROOF_INTERVAL);
                     }
                     Err(why) => duty.failed(&why),
                 }

@@ -14,6 +14,9 @@ use crate::identity::{Membership, NodeId};
 use crate::limits;
 use crate::mvcc::Revision;
 
+/// Maximum of that time. A store of 2 GiB is uploaded in it at 10 Mbit/s.
+const BACKUP_PATIENCE_MAX: Duration = Duration::from_mins(30);
+
 /// Returns the place of a member in the order; `None` if it is no member.
 pub(super) fn rank(me: NodeId, members: &BTreeSet<NodeId>, leader: NodeId) -> Option<u32> {
     let mut order: Vec<NodeId> = members.iter().copied().collect();
@@ -30,7 +33,7 @@ pub(super) fn answers_for(me: NodeId, membership: &Membership, source: &str) -> 
 
 /// Returns the time that each member gives the one before it.
 pub(super) fn patience(every: Duration) -> Duration {
-    (every / 12).clamp(limits::BACKUP_PATIENCE_MIN, limits::BACKUP_PATIENCE_MAX)
+    (every / 12).clamp(limits::BACKUP_PATIENCE_MIN, BACKUP_PATIENCE_MAX)
 }
 
 /// Returns whether the revision of the store has jumped since a backup, so that a total loss would undo a restore or take
@@ -189,7 +192,7 @@ mod tests {
         let mut schedule = Schedule::new(EVERY, now);
         let pauses = [(); 9].map(|()| schedule.postpone(now).as_secs());
         assert_eq!(pauses, [15, 30, 60, 120, 240, 480, 960, 1_800, 1_800]);
-        assert_eq!(schedule.until_turn(0, now), limits::BACKUP_PATIENCE_MAX);
+        assert_eq!(schedule.until_turn(0, now), BACKUP_PATIENCE_MAX);
         schedule.made(name(1), now);
         assert_eq!(schedule.postpone(now), limits::BACKUP_RETRY);
         schedule.saw(Some(name(2)), now, 2 * HOUR * 1_000);

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
 
-use crate::limits;
+/// Maximum number of pipes whose content a process keeps. A member names fewer than twenty files.
+const REMEMBERED_PIPES: usize = 64;
 
 /// A path, and the inode behind it: `/dev/fd/63` may name one pipe after the other.
 type Pipe = (PathBuf, u64);
@@ -38,7 +39,7 @@ pub fn read_input(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     }
     let content = read(path, limit)?;
     pipes.push_front((pipe, content.clone()));
-    pipes.truncate(limits::REMEMBERED_PIPES);
+    pipes.truncate(REMEMBERED_PIPES);
     Ok(content)
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -11,6 +12,13 @@ use tokio::time::{Instant, timeout};
 
 use super::names::Lookup;
 use crate::limits;
+
+/// Time after which our resolvers let their caller go on, while the lookup continues. It is below `limits::DNS_TIMEOUT`.
+const DNS_PATIENCE: Duration = Duration::from_secs(2);
+/// Time for which an answer stands in for a slow one. A caller that lacks an answer asks again within it.
+const DNS_LATE_ANSWER: Duration = Duration::from_secs(5);
+/// Maximum number of running lookups of one name. A caller starts one every few seconds, and each takes some sockets.
+const DNS_LOOKUPS_PER_NAME: usize = 4;
 
 /// The running lookups and the late answers, by name.
 #[derive(Clone, Debug, Default)]
@@ -24,7 +32,7 @@ struct Lookups {
 }
 
 impl LateAnswers {
-    /// Runs `query`, which must have a deadline. If it takes longer than [`limits::DNS_PATIENCE`], returns a recent answer to
+    /// Runs `query`, which must have a deadline. If it takes longer than `DNS_PATIENCE`, returns a recent answer to
     /// an earlier one.
     pub(super) async fn ask(
         &self,
@@ -39,7 +47,7 @@ impl LateAnswers {
             }
             let Lookups { running, last } = names.entry(name.to_owned()).or_default();
             while running.try_join_next().is_some() {}
-            if running.len() < limits::DNS_LOOKUPS_PER_NAME {
+            if running.len() < DNS_LOOKUPS_PER_NAME {
                 let last = last.clone();
                 running.spawn(async move {
                     let found = query.await;
@@ -53,10 +61,10 @@ impl LateAnswers {
             last.subscribe()
         };
         let began = Instant::now();
-        if let Ok(Ok(found)) = timeout(limits::DNS_PATIENCE, answer).await {
+        if let Ok(Ok(found)) = timeout(DNS_PATIENCE, answer).await {
             return found;
         }
-        let recent = last.borrow().clone().filter(|(came, _)| began <= *came + limits::DNS_LATE_ANSWER);
+        let recent = last.borrow().clone().filter(|(came, _)| began <= *came + DNS_LATE_ANSWER);
         recent.map_or_else(
             || Lookup::Unknown("the name servers have not answered yet".into()),
             |(_, found)| found,
@@ -66,7 +74,6 @@ impl LateAnswers {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use tokio::time::sleep;
 
@@ -84,12 +91,12 @@ mod tests {
         };
         let began = Instant::now();
         assert!(matches!(ask("a", 9, &at).await, Lookup::Unknown(_)));
-        assert_eq!(began.elapsed(), limits::DNS_PATIENCE);
+        assert_eq!(began.elapsed(), DNS_PATIENCE);
         sleep(Duration::from_secs(8)).await;
         assert_eq!(ask("a", 900, &at).await, at);
         assert!(matches!(ask("b", 900, &at).await, Lookup::Unknown(_)));
         assert_eq!(ask("a", 0, &Lookup::Absent).await, Lookup::Absent);
-        sleep(2 * limits::DNS_LATE_ANSWER).await;
+        sleep(2 * DNS_LATE_ANSWER).await;
         assert!(matches!(ask("a", 900, &at).await, Lookup::Unknown(_)));
     }
 }

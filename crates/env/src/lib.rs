@@ -71,6 +71,7 @@ pub mod workers;
 
 use std::sync::Arc;
 
+#[cfg(feature = "system")]
 use setstone_types::limits;
 
 pub use clock::Clock;

@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::FuturesUnordered;
@@ -30,11 +31,21 @@ use super::files::read_small;
 use super::late_answers::LateAnswers;
 use super::names::{Lookup, Names};
 use super::real_files::RealFiles;
-use crate::limits;
+
+/// Minimum time for a name server to answer: the default of resolv.conf(5), whose option `timeout` can raise it.
+const DNS_SERVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time for a whole lookup: slow answers for each domain of a search list.
+const DNS_LOOKUP_TIMEOUT: Duration = Duration::from_mins(1);
+/// Time for the addresses of the second family, once those of the first have come. Some firewalls drop queries for AAAA.
+const DNS_OTHER_FAMILY: Duration = Duration::from_secs(1);
+/// Time after which the next name server is asked too. A server answers from its cache within milliseconds.
+const DNS_NEXT_SERVER: Duration = Duration::from_millis(250);
+/// Maximum size of `/etc/resolv.conf`, in bytes. It has a few lines.
+const RESOLV_CONF_BYTES: u64 = 1 << 20;
 
 /// Returns the text of `/etc/resolv.conf`. Its comments may be in any encoding.
 pub fn resolv_conf() -> std::io::Result<String> {
-    let bytes = read_small(&RealFiles, "/etc/resolv.conf".as_ref(), limits::RESOLV_CONF_BYTES)?;
+    let bytes = read_small(&RealFiles, "/etc/resolv.conf".as_ref(), RESOLV_CONF_BYTES)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
@@ -133,7 +144,7 @@ impl Dns {
         options.cache_size = 0;
         options.use_hosts_file = ResolveHosts::Never;
         // Within this time, hickory sends a query up to three times.
-        options.timeout = options.timeout.max(limits::DNS_SERVER_TIMEOUT);
+        options.timeout = options.timeout.max(DNS_SERVER_TIMEOUT);
         options.attempts = 0;
         options.ndots = 0;
         let resolver = |server| {
@@ -169,7 +180,7 @@ impl Dns {
         })
     }
 
-    /// Asks the first server, and the next one when a server fails or takes longer than [`limits::DNS_NEXT_SERVER`]. The
+    /// Asks the first server, and the next one when a server fails or takes longer than `DNS_NEXT_SERVER`. The
     /// first address counts. That the name is absent counts as `denial` says, or when the earlier servers have failed.
     pub(super) async fn find(&self, name: &Name, denial: Denial) -> Lookup {
         let mut servers = self.servers.iter().enumerate();
@@ -181,7 +192,7 @@ impl Dns {
             {
                 asked.push(ask_both(server, name).map(move |answer| (place, answer)));
             }
-            let Ok(next) = timeout(limits::DNS_NEXT_SERVER, asked.next()).await else { continue };
+            let Ok(next) = timeout(DNS_NEXT_SERVER, asked.next()).await else { continue };
             let Some((place, answer)) = next else {
                 return answers.pop().flatten().unwrap_or(Lookup::Unknown("there is no name server".into()));
             };
@@ -207,7 +218,7 @@ impl Dns {
 
 /// Gives a whole lookup its deadline.
 pub(super) async fn in_time(lookup: impl Future<Output = Lookup>) -> Lookup {
-    let found = timeout(limits::DNS_LOOKUP_TIMEOUT, lookup).await;
+    let found = timeout(DNS_LOOKUP_TIMEOUT, lookup).await;
     found.unwrap_or_else(|_| Lookup::Unknown("no answer in time".into()))
 }
 
@@ -222,7 +233,7 @@ impl Dns {
         fqdn.set_fqdn(true);
         let mut reason = "there is no name server".to_owned();
         for server in &self.servers {
-            match timeout(limits::DNS_LOOKUP_TIMEOUT, server.lookup(fqdn.clone(), RecordType::SRV)).await {
+            match timeout(DNS_LOOKUP_TIMEOUT, server.lookup(fqdn.clone(), RecordType::SRV)).await {
                 Ok(Ok(answer)) if answer.message().truncation => reason = "the answer was truncated".into(),
                 Ok(Ok(answer)) => return Ok(targets(&answer)),
                 Ok(Err(error)) if is_absence(&error) => return Ok(Vec::new()),
@@ -259,7 +270,7 @@ async fn ask_both(server: &TokioResolver, name: &Name) -> Lookup {
         Either::Right((first, other)) => (first, other, false),
     };
     let other = match first {
-        Lookup::At(_) => timeout(limits::DNS_OTHER_FAMILY, other).await.unwrap_or(Lookup::Absent),
+        Lookup::At(_) => timeout(DNS_OTHER_FAMILY, other).await.unwrap_or(Lookup::Absent),
         Lookup::Absent | Lookup::Unknown(_) => other.await,
     };
     if is_four { merge(first, other) } else { merge(other, first) }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use tokio::net::UdpSocket;
 
 use super::*;
+use crate::limits;
 
 /// Answer of the test's name server to a query for one record type.
 #[derive(Clone, Debug)]
@@ -45,7 +46,7 @@ pub(crate) async fn behind_a_dead_one(zone: Zone) -> (UdpSocket, Vec<NameServerC
         NameServerConfig::new(at.ip(), true, vec![connection])
     });
     let mut options = ResolverOpts::default();
-    options.timeout = 2 * limits::DNS_LOOKUP_TIMEOUT;
+    options.timeout = 2 * DNS_LOOKUP_TIMEOUT;
     (dead, servers.into(), options)
 }
 

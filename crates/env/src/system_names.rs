@@ -17,7 +17,9 @@ use super::late_answers::LateAnswers;
 use super::names::{Lookup, Names};
 use super::real_files::RealFiles;
 use super::real_names::{Denial, Dns, addresses, in_time, parsed, system_conf};
-use crate::limits;
+
+/// Maximum size of `/etc/hosts`, in bytes. A list of blocked hosts has a few MB.
+const HOSTS_FILE_BYTES: u64 = 16 << 20;
 
 /// The system's names.
 #[derive(Clone, Debug)]
@@ -119,7 +121,7 @@ impl SystemNames {
     /// Returns the addresses in the hosts file.
     fn in_hosts(&self, name: &Name) -> Vec<IpAddr> {
         let mut hosts = Hosts::default();
-        let read = read_small(&RealFiles, &self.hosts, limits::HOSTS_FILE_BYTES);
+        let read = read_small(&RealFiles, &self.hosts, HOSTS_FILE_BYTES);
         // Without the file, the name servers decide. hickory would stop at a line that is not UTF-8.
         if !read.is_ok_and(|text| hosts.read_hosts_conf(String::from_utf8_lossy(&text).as_bytes()).is_ok()) {
             return Vec::new();

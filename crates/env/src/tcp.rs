@@ -9,6 +9,10 @@ use futures::future::BoxFuture;
 use super::{Listener, Network, Stream};
 use crate::{limits, unix_sockets};
 
+/// Size of the accept queue of a port. `net.core.somaxconn`, 4096 by default, also limits it. The system does
+/// not answer further connections, so the client system retries them.
+const UNACCEPTED_CONNECTIONS: u32 = 4_096;
+
 /// Sockets of the operating system. Those of TCP have `TCP_NODELAY` set.
 ///
 /// `source` sets the source address of outgoing connections, so that a process that stands for a pod connects
@@ -48,7 +52,7 @@ impl Network for Tcp {
     }
 }
 
-/// Binds a port with a backlog of [`limits::UNACCEPTED_CONNECTIONS`]. tokio's default of 128 is smaller than
+/// Binds a port with a backlog of `UNACCEPTED_CONNECTIONS`. tokio's default of 128 is smaller than
 /// the number of clients that reconnect at once when a leader stops. The kernel then completes handshakes
 /// that this process never sees, and resets those connections.
 ///
@@ -68,7 +72,7 @@ pub fn listen(at: SocketAddr) -> io::Result<tokio::net::TcpListener> {
     // Allows a restart to bind the port while old connections are still in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(at)?;
-    socket.listen(limits::UNACCEPTED_CONNECTIONS)
+    socket.listen(UNACCEPTED_CONNECTIONS)
 }
 
 fn socket_for(address: SocketAddr) -> io::Result<tokio::net::TcpSocket> {

@@ -4,10 +4,15 @@
 //! runtimes and offers no way to ask, so only the threads of a runtime that this crate has built do it.
 
 use std::cell::Cell;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use crate::limits::{EMBEDDED_THREAD_IDLE, LOCK_PATIENCE};
+/// Time for which a worker waits for a lock before it passes its other tasks to another thread.
+const LOCK_PATIENCE: Duration = Duration::from_millis(5);
+/// Time after which an idle thread of an embedded member ends. Periodic duties wake the threads in turn, so this must be
+/// shorter than their intervals.
+const EMBEDDED_THREAD_IDLE: Duration = Duration::from_millis(20);
 
 thread_local! {
     static IS_OWN: Cell<bool> = const { Cell::new(false) };
@@ -100,7 +105,6 @@ pub fn write<T>(lock: &RwLock<T>) -> RwLockWriteGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use std::sync::{Arc, mpsc};
-    use std::time::Duration;
 
     use super::*;
 

@@ -25,7 +25,9 @@ use super::controller::PodManagement;
 use super::naming::{Naming, zone_of};
 use super::status::ApiMode;
 use crate::identity::Ordinal;
-use crate::limits::PLAYGROUND_API_CONNECTIONS;
+
+/// Maximum number of connections to a playground's API server: a few of each pod.
+const PLAYGROUND_API_CONNECTIONS: usize = 256;
 
 /// What changes about the StatefulSet, its pods and its volume claims.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -19,11 +19,14 @@ use tokio_util::task::AbortOnDropHandle;
 use super::accept;
 use super::run_directory::{RunError, sockets};
 use super::status::{CommandError, Request, Response, Status};
-use crate::limits::{
-    PLAYGROUND_CONTROL_CONNECTIONS, PLAYGROUND_CONTROL_REQUEST_BYTES as REQUEST_BYTES,
-    PLAYGROUND_CONTROL_RESPONSE_BYTES as RESPONSE_BYTES,
-};
 
+/// Maximum number of connections to a playground's control socket.
+const PLAYGROUND_CONTROL_CONNECTIONS: usize = 16;
+/// Maximum size of a request on a playground's control socket, in bytes. The longest valid one has about 40.
+const PLAYGROUND_CONTROL_REQUEST_BYTES: usize = 4 << 10;
+/// Maximum size of a response of a playground, in bytes. That of `limits::PLAYGROUND_PODS` pods with long names has
+/// about 50 KiB.
+const PLAYGROUND_CONTROL_RESPONSE_BYTES: usize = 1 << 20;
 /// Timeout for a response. A killed container is gone long before that.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 /// Time after which a silent connection is closed. Clients are programs, not people who type.
@@ -87,7 +90,9 @@ async fn answer(mut stream: UnixStream, handler: Handler) -> io::Result<()> {
     let (reader, mut writer) = stream.split();
     let mut reader = BufReader::new(reader);
     loop {
-        let request = tokio::time::timeout(IDLE_TIMEOUT, read_line(&mut reader, REQUEST_BYTES)).await;
+        let request =
+            tokio::time::timeout(IDLE_TIMEOUT, read_line(&mut reader, PLAYGROUND_CONTROL_REQUEST_BYTES))
+                .await;
         let (response, go_on) = match request.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(None) => return Ok(()),
             Ok(Some(request)) => (handler(request).await, true),
@@ -150,7 +155,7 @@ pub async fn running() -> Result<Vec<Status>, ControlError> {
 
 async fn exchange(mut stream: UnixStream, request: Request) -> io::Result<Response> {
     stream.write_all(&line(&request)?).await?;
-    let response = read_line(&mut BufReader::new(stream), RESPONSE_BYTES).await?;
+    let response = read_line(&mut BufReader::new(stream), PLAYGROUND_CONTROL_RESPONSE_BYTES).await?;
     response.ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
@@ -238,18 +243,21 @@ mod tests {
         ];
         for line in bad {
             stream.write_all(line.as_bytes()).await.unwrap();
-            let answer: Response = read_line(&mut stream, RESPONSE_BYTES).await.unwrap().unwrap();
+            let answer: Response =
+                read_line(&mut stream, PLAYGROUND_CONTROL_RESPONSE_BYTES).await.unwrap().unwrap();
             assert!(
                 matches!(answer, Response::Error(CommandError::BadRequest { .. })),
                 "{line:?}: {answer:?}"
             );
         }
         stream.write_all(b"{\"op\":\"delete-pod\",\"ordinal\":2}\n").await.unwrap();
-        let answer: Response = read_line(&mut stream, RESPONSE_BYTES).await.unwrap().unwrap();
+        let answer: Response =
+            read_line(&mut stream, PLAYGROUND_CONTROL_RESPONSE_BYTES).await.unwrap().unwrap();
         assert_eq!(answer, Response::Error(CommandError::Terminating { ordinal: 2 }));
         // A line without an end is refused when it is too long, and the connection closes.
-        stream.write_all(&[b' '; REQUEST_BYTES + 1]).await.unwrap();
-        let answer: Response = read_line(&mut stream, RESPONSE_BYTES).await.unwrap().unwrap();
+        stream.write_all(&[b' '; PLAYGROUND_CONTROL_REQUEST_BYTES + 1]).await.unwrap();
+        let answer: Response =
+            read_line(&mut stream, PLAYGROUND_CONTROL_RESPONSE_BYTES).await.unwrap().unwrap();
         assert!(matches!(answer, Response::Error(CommandError::BadRequest { .. })), "{answer:?}");
         assert_eq!(stream.read_u8().await.unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }

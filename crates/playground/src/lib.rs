@@ -88,6 +88,10 @@ pub use self::status::{
     ApiMode, CommandError, DnsMode, Endpoints, OrphanStatus, PodStatus, Request, Response, Status,
 };
 
+/// Maximum number of messages that wait for a playground's driver: a few probes and exits of each pod.
+/// Senders wait when the queue is full.
+const PLAYGROUND_MESSAGES: usize = 256;
+
 /// Options of a playground.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -242,7 +246,7 @@ impl Playground {
             back_off: options.back_off,
             ..Spec::new(options.replicas)
         };
-        let (messages, inbox) = mpsc::channel(limits::PLAYGROUND_MESSAGES);
+        let (messages, inbox) = mpsc::channel(PLAYGROUND_MESSAGES);
         let service = Proxy::start(SocketAddr::from((subnet.service(), CLIENT_PORT)));
         let (status, changes) = watch::channel(Status {
             name: options.name,

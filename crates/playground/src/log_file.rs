@@ -1,4 +1,4 @@
-//! Log of a pod. It takes at most two files of [`PLAYGROUND_LOG_BYTES`], the older one named `<name>.1`. An
+//! Log of a pod. It takes at most two files of `PLAYGROUND_LOG_BYTES`, the older one named `<name>.1`. An
 //! edge.
 //!
 //! A container runtime treats the output of a container in the same way. Called by `process`.
@@ -7,8 +7,9 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
-use crate::limits::PLAYGROUND_LOG_BYTES;
-
+/// Size at which the log file of a playground pod is rotated, in bytes. One older file is kept. This covers
+/// some hours of a verbose pod.
+const PLAYGROUND_LOG_BYTES: u64 = 16 << 20;
 const BUFFER_BYTES: usize = 16 << 10;
 
 /// Log file with rotation.

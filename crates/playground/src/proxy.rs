@@ -18,8 +18,10 @@ use tokio::task::JoinSet;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::env::tcp::listen;
-use crate::limits::PLAYGROUND_PROXY_CONNECTIONS;
 
+/// Maximum number of connections through one proxy of a playground. Further ones wait in the accept queue of
+/// the kernel.
+const PLAYGROUND_PROXY_CONNECTIONS: usize = 32_768;
 /// Timeout for a connection to a backend, which is on this machine.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Wait after a failed accept or bind, for example when no file descriptor is free.

@@ -6,14 +6,17 @@
 //! absent for all clients.
 //!
 //! Invariants: faults are never cached; a response is never cached for longer than its TTL; there are at most
-//! [`PLAYGROUND_DNS_ANSWERS`] cached responses. Called by `dns`.
+//! `PLAYGROUND_DNS_ANSWERS` cached responses. Called by `dns`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::status::DnsMode;
 use super::zone::{Answer, Kind, TTL_SECONDS, Zone};
-use crate::limits::PLAYGROUND_DNS_ANSWERS;
+
+/// Maximum number of answers that a playground's name server caches: a few for each name. Further ones are
+/// not cached.
+const PLAYGROUND_DNS_ANSWERS: usize = 1_024;
 
 /// Response to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]

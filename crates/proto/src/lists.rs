@@ -13,6 +13,14 @@ use tonic_prost::ProstCodec;
 use super::nested::Deep;
 use setstone_types::limits;
 
+/// Size below which the lists of a request are not counted, in bytes. Nearly all requests are smaller, and their
+/// elements take at most 256 KiB.
+const UNCOUNTED_REQUEST_BYTES: usize = 4 << 10;
+/// Minimum size of a message in a long list of valid content, in bytes: a permission or an operation with a tiny key.
+const LISTED_MESSAGE_BYTES: usize = 6;
+/// The same for a number or a text. Ids and names differ from each other, so few of them are shorter.
+const LISTED_VALUE_BYTES: usize = 3;
+
 /// A message of a call, with the places of its lists.
 pub trait Listed {
     /// Full name in protobuf.
@@ -69,7 +77,7 @@ pub enum ListError {
 
 /// Returns the number of elements in the lists of an encoded request, or 0 if it is too short for them to matter.
 pub fn count<M: Listed>(encoded: &[u8], allowance: Allowance) -> Result<usize, ListError> {
-    if M::SHAPE == 0 || encoded.len() < limits::UNCOUNTED_REQUEST_BYTES {
+    if M::SHAPE == 0 || encoded.len() < UNCOUNTED_REQUEST_BYTES {
         return Ok(0);
     }
     let mut walk = Walk { allowance, bytes: encoded.len(), messages: 0, values: 0 };
@@ -129,9 +137,8 @@ impl Walk {
         match self.allowance {
             Allowance::Elements(most) => self.messages + self.values <= most,
             Allowance::Content => {
-                let least =
-                    self.messages * limits::LISTED_MESSAGE_BYTES + self.values * limits::LISTED_VALUE_BYTES;
-                least <= self.bytes + limits::LIST_ELEMENTS * limits::LISTED_MESSAGE_BYTES
+                let least = self.messages * LISTED_MESSAGE_BYTES + self.values * LISTED_VALUE_BYTES;
+                least <= self.bytes + limits::LIST_ELEMENTS * LISTED_MESSAGE_BYTES
             }
         }
     }

@@ -23,6 +23,9 @@ use crate::env::files::{Lock, Space};
 use crate::identity::REQUEST_FILE;
 use crate::limits;
 
+/// Maximum size of an operator's request in the data directory, in bytes. It fits the names of the maximum
+/// number of pods.
+const REQUEST_FILE_BYTES: usize = 64 << 10;
 /// Directories that belong to an identity and are retired with it.
 const PARTS: [&str; 4] = ["incoming", "state", "snapshots", "log"];
 
@@ -193,7 +196,7 @@ impl DataDirectory {
         if !self.files.exists(&path).map_err(explain(&path))? {
             return Ok(None);
         }
-        read_small_file(&*self.files, &path, limits::REQUEST_FILE_BYTES).map(Some).map_err(explain(&path))
+        read_small_file(&*self.files, &path, REQUEST_FILE_BYTES).map(Some).map_err(explain(&path))
     }
 
     /// Removes the operator's request, if there is one. Blocks.

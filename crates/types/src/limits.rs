@@ -1,4 +1,5 @@
-//! Every limit of Setstone, with its reason.
+//! The limits that users can hit, and those that several files share, each with its reason. Any other constant stands
+//! in the one file that uses it.
 //!
 //! A request that exceeds a limit gets a typed error. It never blocks for ever, and never allocates without
 //! bound.
@@ -8,8 +9,7 @@
 //! * `gateway`: the JSON gateway and its websockets
 //! * `wire`: header blocks and compressed messages; `transactions`: nested transactions
 //! * `large`: requests above etcd's default size
-//! * `backups`, `restore`, `restore_keys`: backups, and restores of them
-//! * `storage`: compression, and the cost of snapshots
+//! * `backups`, `restore`: backups, and restores of them
 //! * `migrate`, `standby`: the move of a live etcd; a standby and its feed
 //! * `problems`: when a fault counts as a problem
 //! * `quota`: compaction near the quota
@@ -44,14 +44,11 @@ mod problems;
 mod quota;
 mod repair;
 mod restore;
-mod restore_keys;
 mod sharing;
 mod slow;
 mod standby;
-mod storage;
 mod thresholds;
 mod time;
-mod traces;
 mod transactions;
 mod votes;
 mod wire;
@@ -77,15 +74,12 @@ pub use problems::*;
 pub use quota::*;
 pub use repair::*;
 pub use restore::*;
-pub use restore_keys::*;
 pub use sharing::*;
 pub use slow::*;
 pub use standby::*;
-pub use storage::*;
 pub use thresholds::Threshold;
 pub use thresholds::varied::Thresholds;
 pub use time::*;
-pub use traces::*;
 pub use transactions::*;
 pub use votes::*;
 pub use wire::*;
@@ -132,12 +126,6 @@ pub const BATCH_BYTES: usize = 1 << 20;
 
 /// Interval of heartbeats.
 pub const HEARTBEAT: Duration = Duration::from_millis(100);
-/// Time for which the leader delays a commit notification, so that it can travel with the next entries.
-///
-/// It is longer than a write takes on a good disk, so in a series of writes each one carries the notification
-/// for the previous one. It is short because watchers and serializable reads on followers see a write that
-/// much later.
-pub const COMMIT_DELAY: Duration = Duration::from_millis(1);
 /// Maximum number of URLs of one kind for a member. etcd's examples have two.
 pub const MEMBER_URLS: usize = 16;
 /// Maximum size of a URL or name of a member, in bytes. A DNS name has at most 253.
@@ -151,8 +139,6 @@ pub const ELECTION_MAX: Duration = Duration::from_millis(800);
 pub const LOG_SEGMENT_MIN_BYTES: usize = 8 << 20;
 /// Maximum size of the entries in one append message, in bytes. A single entry may be larger.
 pub const APPEND_BYTES: usize = 1 << 20;
-/// Maximum number of append messages to one peer without an answer. A follower's openraft takes as many at a time.
-pub const APPENDS_IN_FLIGHT: usize = 64;
 /// HTTP/2 flow-control window of a stream between members, and the size of the entries that may be on their way to one
 /// peer, in bytes. With a round trip of 20 ms it allows 200 MB/s.
 pub const PEER_STREAM_WINDOW: u32 = 4 << 20;
@@ -162,11 +148,6 @@ pub const PEER_CONNECTION_WINDOW: u32 = 2 * PEER_STREAM_WINDOW;
 pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
 /// Time to connect to a peer: a long round trip, and one lost packet, which TCP repeats after a second.
 pub const PEER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for the TLS handshake with a peer: two long round trips and one lost packet.
-pub const PEER_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time between the refusal of a peer that claims the identity of another one, and the end of its connection.
-/// The peer can read the reason in that time.
-pub const PEER_HANG_UP: Duration = Duration::from_secs(1);
 /// Silence on a connection between members after which a ping is sent.
 pub const PEER_KEEPALIVE: Duration = Duration::from_secs(1);
 /// Time for one request between members that is not part of consensus, such as "describe". The first one takes
@@ -181,17 +162,12 @@ pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
 /// truncates the log. The log must also be larger than what the last snapshot has written, which limits write
 /// amplification to two.
 pub const LOG_BYTES_BEFORE_SNAPSHOT: u64 = 64 << 20;
-/// Number of entries before a snapshot that stay in the log, for a peer that is slow but healthy. They take
-/// no more space than the entries after the snapshot may.
-pub const LOG_ENTRIES_KEPT: u64 = 1_000;
 
 /// Maximum size of a history record, in bytes. Compaction rewrites a record as a whole, and a reader of one key
 /// reads all of it.
 pub const RECORD_BYTES: usize = 8 << 10;
 /// Maximum size of a history record with several entries, in bytes. A page of the engine holds two.
 pub const RECORD_GATHER_BYTES: usize = 2 << 10;
-/// Number of compacted revisions whose hash is remembered, as in etcd.
-pub const COMPACTION_HASHES: usize = 10;
 /// Maximum number of leases. `mvcc::lease` has the memory that each takes.
 pub const LEASES: usize = 1_000_000;
 /// Maximum number of raised alarms: two kinds and two causes for the maximum number of members. A limit is
@@ -200,8 +176,6 @@ pub const ALARMS: usize = 1_024;
 /// Maximum number of leases that expire in one log entry. It limits how long applying the entry locks the
 /// state.
 pub const EXPIRE_LEASES: usize = 1_000;
-/// Number of keys in an entry of expired leases above which no further lease is added.
-pub const EXPIRE_KEYS: usize = 10_000;
 /// Maximum number of concurrent lease renewals of one stream. Further ones wait in the connection.
 pub const KEEP_ALIVES_IN_FLIGHT: usize = 256;
 /// Size that a lease renewal or query counts for in the queue to the leader, in bytes.
@@ -241,9 +215,6 @@ pub const PASSWORDS_WAITING: usize = 64;
 /// Maximum time for which a password waits for its turn, unless its caller gives up earlier. On a busy machine, the
 /// last of fifty concurrent logins waits for 15 s, as with etcd.
 pub const PASSWORD_TURN: Duration = Duration::from_mins(1);
-/// Maximum number of password checks for one authentication. A check is repeated if the password has changed in
-/// the meantime.
-pub const AUTHENTICATE_ATTEMPTS: usize = 5;
 /// Default size of the cache of the engine, in bytes.
 pub const ENGINE_CACHE_BYTES: u64 = 6 << 20;
 /// Size of the changes in one batch for the engine, in bytes. A batch holds hundreds of entries, and only the
@@ -251,8 +222,6 @@ pub const ENGINE_CACHE_BYTES: u64 = 6 << 20;
 pub const ENGINE_WRITE_BYTES: usize = 1 << 20;
 /// Number of records that one step of physical compaction reads. It limits how long a step locks the state.
 pub const COMPACTION_STEP_RECORDS: usize = 64;
-/// Number of records that a long range reads before it yields to other tasks.
-pub const RANGE_STEP_RECORDS: usize = 512;
 
 /// Size at which a part ends, in bytes; the last pair may exceed it. etcd aims at [`REQUEST_BYTES`], and
 /// halves a part of twice that size.
@@ -260,8 +229,6 @@ pub const RANGE_PART_BYTES: usize = 2 * REQUEST_BYTES;
 /// Memory of the pairs that a stream of parts or a long list reads at a time if the budget has room, in bytes. That is
 /// about as many small pairs as are read together in the order of the files.
 pub const RANGE_READ_BYTES: usize = 5 * RANGE_PART_BYTES;
-/// Number of pairs of such a read, as a multiple of those of its first part. It fits three parts that double.
-pub const RANGE_READ_PARTS: i64 = 7;
 /// Maximum number of calls that wait for a lock or an election on one connection. A member has three times as
 /// many. Each takes a task and a stream of watchers, which is a few kilobytes.
 pub const QUEUED_CALLS: usize = 16_384;
@@ -284,9 +251,6 @@ pub const PEER_CONNECTIONS: usize = 4_096;
 /// Maximum number of connections of one address on the peer port. In a test, all members may run on one
 /// machine.
 pub const PEER_CONNECTIONS_PER_ADDRESS: usize = 1_024;
-/// Size of the accept queue of a port. `net.core.somaxconn`, 4096 by default, also limits it. The system does
-/// not answer further connections, so the client system retries them.
-pub const UNACCEPTED_CONNECTIONS: u32 = 4_096;
 /// Time for which a client may leave all data in the system buffers unread. Then the system closes the
 /// connection. It is longer than [`CLIENT_PING_INTERVAL`] plus [`CLIENT_PING_TIMEOUT`], which detect this for
 /// HTTP/2. HTTP/1 has no such check.
@@ -294,8 +258,6 @@ pub const UNREAD_TIMEOUT: Duration = Duration::from_mins(2);
 /// Maximum number of concurrent requests on one HTTP/2 connection. The memory budget is exhausted first, unless it is
 /// above 2 GiB; this bounds the short answers that a client does not read.
 pub const STREAMS_PER_CONNECTION: u32 = 262_144;
-/// Maximum size of the answers that wait on one HTTP/2 stream for a client that does not read, in bytes.
-pub const HTTP2_SEND_BUFFER: usize = 256 << 10;
 /// Time until the first bytes of a connection must arrive, and for the headers of an HTTP/1 request after their first
 /// byte.
 pub const CONNECTION_HEADER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -312,8 +274,6 @@ pub const TLS_LOOK_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum number of names in a certificate that are resolved to check whether the certificate belongs to the
 /// peer's address.
 pub const TLS_NAMES_LOOKED_UP: usize = 16;
-/// Minimum interval between log messages about refused connections, for each reason.
-pub const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Maximum number of connections on the admin port, for probes, metrics and people.
 pub const ADMIN_CONNECTIONS: usize = 256;
 /// Time for the body of a request to arrive after its headers, so that an incomplete message does not occupy
@@ -333,9 +293,6 @@ pub const CLIENT_PING_TIMEOUT: Duration = Duration::from_secs(20);
 /// Size of the unread answers of one connection, in bytes, above which its further answers with values wait until
 /// the client has read. Those without a value, such as the answers to plain writes, do not.
 pub const UNREAD_ANSWER_BYTES: usize = 32 << 20;
-/// Size below which an answer does not count towards the memory budget, in bytes. The number of streams limits small
-/// answers, and counting costs an allocation.
-pub const UNCOUNTED_ANSWER_BYTES: usize = 256;
 /// Maximum size of the events that wait for one stream of watchers, in bytes, if the memory budget has room. An event
 /// counts twice, for its previous pair. Further events are dropped, and read from the history later, unless a
 /// compaction comes first. etcd keeps 128 responses of any size.
@@ -352,23 +309,13 @@ pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
 pub const WATCH_REVISION_BYTES: usize = i32::MAX as usize - WATCH_HEADER_BYTES;
 /// Maximum size of the header and the other fields of a watch response, in bytes.
 pub const WATCH_HEADER_BYTES: usize = 128;
-/// Size of the chunks that a stream of watchers passes to HTTP/2, in bytes. Larger events are passed without
-/// a copy.
-pub const WATCH_CHUNK_BYTES: usize = 16 << 10;
 /// Default interval of progress notifications: etcd's ten minutes.
 pub const WATCH_PROGRESS_INTERVAL: Duration = Duration::from_mins(10);
 /// Minimum interval of progress notifications that can be configured, as in etcd.
 pub const WATCH_PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
-/// Number of consecutive checks without a leader after which a stream that requires a leader ends. The checks
-/// are one election timeout apart. As in etcd.
-pub const LEADERLESS_LOOKS: u32 = 3;
-/// Pause after the system failed to accept a connection, for example because no file descriptors are left.
-pub const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
 /// Interval at which a follower checks that it can connect to its leader.
 pub const REACH_INTERVAL: Duration = Duration::from_millis(500);
-/// Minimum time between two leadership transfers that happen because followers cannot connect to the leader.
-pub const REACH_PAUSE: Duration = Duration::from_secs(10);
 /// Time for which all members must support a higher level before the cluster's level rises. An upgrade can be
 /// rolled back during this time.
 pub const LEVEL_DELAY: Duration = Duration::from_mins(10);
@@ -385,18 +332,9 @@ pub const LEASE_CHECKPOINT: Duration = Duration::from_mins(5);
 /// and the disk.
 pub const STOP_CLOSING: Duration = Duration::from_secs(3);
 
-/// Time without a leader after which a stopping member no longer waits for its requests: two elections.
-pub const LEADERLESS_AT_STOP: Duration = Duration::from_secs(3);
-
-/// Time for the other members to receive the answers to forwarded requests when a member stops.
-pub const FORWARDING_AT_STOP: Duration = Duration::from_secs(1);
-
 /// Time for one step of a stop after the end of the grace period, or after a second request to stop. It is
 /// enough unless the disk is stuck. Three such steps end before the kubelet kills the process.
 pub const STOP_STEP: Duration = Duration::from_secs(1);
-
-/// Time for which a write may be pending before the disk counts as stuck, and the liveness probe fails.
-pub const STORAGE_STUCK: Duration = Duration::from_secs(30);
 
 /// Default quota of the store, in bytes: etcd's 2 GiB.
 pub const QUOTA_BYTES: i64 = 2 << 30;
@@ -407,25 +345,10 @@ pub const QUOTA_BYTES: i64 = 2 << 30;
 pub const DISK_RESERVE_BYTES: u64 = 64 << 20;
 /// Interval at which the free space is checked.
 pub const DISK_LOOK_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval at which the free space is checked when it is within [`DISK_NEAR_BYTES`] of the reserve.
+/// Interval at which the free space is checked when it is within `DISK_NEAR_BYTES` of the reserve.
 pub const DISK_LOOK_INTERVAL_NEAR: Duration = Duration::from_millis(50);
-/// Distance to the reserve below which the free space is checked more often, in bytes. A fast disk does not
-/// write this much within [`DISK_LOOK_INTERVAL`].
-pub const DISK_NEAR_BYTES: u64 = 2 << 30;
-/// Time for one check of the free space. If the volume does not answer in this time, its free space counts as
-/// unknown.
-pub const DISK_LOOK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Free inodes below which a member is short. A round makes a few files and directories, and tmpfs takes an inode for
-/// each link of a snapshot, of which a store at the default quota has about 32.
-pub const DISK_INODES: u64 = 64;
-/// Bytes of pages that the engine may write anew for the steps of compaction that it has buffered: a page for each of the
-/// 8,000 deletions in a batch and an eighth.
-pub const BUFFERED_REWRITE_BYTES: u64 = 36 << 20;
 /// Minimum time between two snapshots in a single file that are made only to truncate the log when space is low.
 pub const DISK_CUT_INTERVAL: Duration = Duration::from_secs(30);
-/// Maximum age of the store size that is compared with the quota. Determining the size costs a few system
-/// calls.
-pub const QUOTA_SIZE_AGE: Duration = Duration::from_millis(250);
 /// Maximum retention time of automatic compaction. The leader records a revision every six minutes.
 pub const AUTO_COMPACTION_LONGEST: Duration = Duration::from_hours(24 * 366);
 /// Interval of automatic compaction by revision: etcd's five minutes.
@@ -450,18 +373,8 @@ pub const PAGE_FILE_BYTES: u64 = 64 << 20;
 /// Maximum size of one write to the log with several entries, in bytes. It limits the writer's buffer and
 /// what one fdatasync waits for.
 pub const LOG_WRITE_BYTES: usize = 4 << 20;
-/// Maximum size of the data that waits for the writer of the log, in bytes. Callers limit themselves to far
-/// less; this protects the memory if one of them fails to.
-pub const LOG_QUEUE_BYTES: usize = 256 << 20;
-/// Maximum number of calls that wait for the writer of the log. It has the same purpose as
-/// [`LOG_QUEUE_BYTES`].
-pub const LOG_QUEUE_OPERATIONS: usize = 65_536;
 /// Maximum size of a log entry, in bytes. A larger length on disk is damage.
 pub const LOG_ENTRY_BYTES: usize = LARGEST_ENTRY_BYTES;
-/// Size of the zeros that the log writes ahead of small writes, in bytes, so that fdatasync has no new blocks
-/// to journal. Measured per flush: 80 µs with zeros, 91 µs with space that is only reserved, 138 µs when the
-/// file grows. A larger size does not help.
-pub const LOG_ZERO_AHEAD_BYTES: usize = 64 << 10;
 /// Maximum size of the identity file, in bytes. It is several times the size for two hundred members.
 pub const IDENTITY_BYTES: usize = 1 << 20;
 
@@ -483,38 +396,15 @@ pub const HELLO_INTERVAL_RUNNING: Duration = Duration::from_secs(10);
 /// evidence, or an operator may have requested a recovery. While a member is unreachable, the members that
 /// are connected to it know its address, and the next election may need it.
 pub const HELLO_INTERVAL_LEADERLESS: Duration = Duration::from_secs(1);
-/// Interval at which the name of the headless service is resolved.
-pub const SERVICE_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum size of a message of the service that answers before consensus runs, in bytes. It fits a
 /// description of the maximum number of members.
 pub const HELLO_BYTES: usize = 1 << 20;
-/// Time for another pod to report its state for the web page. It outlasts a busy machine, and is well below the 10 s for
-/// which the page waits.
-pub const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Age up to which the reports of the pods are used again, so that many open pages ask the pods as often as one.
-pub const REPORT_AGE: Duration = Duration::from_secs(1);
-/// Time for a disk to store the identity of a first bootstrap: a few fsyncs, even on a slow disk.
-pub const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause between two attempts at a first bootstrap.
-pub const BOOTSTRAP_RETRY: Duration = Duration::from_secs(1);
-/// Time for a leader to admit a disk: one log entry for the ID, and one for the learner, each up to 2 s on slow ground.
-pub const ADMIT_TIMEOUT: Duration = Duration::from_secs(7);
-/// Pause between two requests for admission.
-pub const ADMIT_RETRY: Duration = Duration::from_millis(500);
 /// Interval at which a leader checks whether the membership must change.
 pub const RECONCILE_INTERVAL: Duration = Duration::from_millis(250);
-/// Number of consecutive checks that a member outside the desired size must leave unanswered before it is
-/// removed: two seconds.
-pub const REMOVAL_LOOKS: u32 = 8;
-/// Time for which a request to retire stays valid. A member repeats it five times per second.
-pub const RETIRE_MEMORY: Duration = Duration::from_secs(5);
 /// Pause between two requests to retire.
 pub const RETIRE_RETRY: Duration = Duration::from_millis(200);
 /// Time for one request about the pod's own `StatefulSet`.
 pub const OWNER_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum size of the answer about the pod's own `StatefulSet`, in bytes. etcd stores no object above 1.5
-/// MiB.
-pub const OWNER_BYTES: usize = 4 << 20;
 /// Interval at which a leader, and a pod that does not take part in consensus yet, reads its `StatefulSet`.
 /// It is one small request.
 pub const OWNER_INTERVAL: Duration = Duration::from_secs(2);
@@ -528,32 +418,17 @@ pub const MAX_VOTERS: usize = 5;
 /// Number by which a recovery or a restore raises the revision. It is more than any client can have seen of the
 /// lost writes, as etcd's guide for a restored store recommends.
 pub const RECOVERY_REVISIONS: u32 = 1_000_000_000;
-/// Maximum size of an operator's request in the data directory, in bytes. It fits the names of the maximum
-/// number of pods.
-pub const REQUEST_FILE_BYTES: usize = 64 << 10;
 /// Maximum number of events in the event log of the cluster; the oldest are dropped. It covers some weeks of
 /// a quiet cluster, or a full night of failures.
 pub const EVENTS: usize = 256;
 /// Maximum size of the text of an event, and of the name of the pod that reports it, in bytes.
 pub const EVENT_BYTES: usize = 512;
-/// Maximum number of events that a member holds until the cluster accepts them. Further events are only
-/// written to its log output.
-pub const EVENTS_WAITING: usize = 64;
 /// Pause before a rejected event is reported again.
 pub const EVENT_RETRY: Duration = Duration::from_secs(1);
 /// Time for a stopping member to report the reason.
 pub const EVENT_AT_STOP: Duration = Duration::from_millis(300);
 /// Time for a membership change to be committed. After that the leader plans again.
 pub const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Maximum number of missing entries of a member that counts as caught up. They arrive within one heartbeat.
-pub const CAUGHT_UP_ENTRIES: u64 = 200;
-/// Maximum size of a write that has zeros written ahead, in bytes. Several small writes share a block, so the
-/// zeros add little work for the disk. They would double the work for larger writes.
-pub const LOG_ZERO_AHEAD_WRITE_BYTES: u64 = 2 << 10;
-
-/// Maximum number of buckets in a database of etcd that is read. etcd has ten. Each is read once, so this limits
-/// the work that a file can cause.
-pub const BACKUP_BUCKETS: usize = 64;
 
 /// Size of the payload of a snapshot block, in bytes. A reader holds this much before it can verify the
 /// checksum.
@@ -570,24 +445,3 @@ pub const SNAPSHOT_MEMBERSHIP_BYTES: usize = 32 << 10;
 pub const SNAPSHOT_SYNC_BYTES: usize = 4 << 20;
 /// Maximum number of pods in a playground. Their fixed client addresses start at host 200 of a /24 network.
 pub const PLAYGROUND_PODS: u16 = 50;
-/// Size at which the log file of a playground pod is rotated, in bytes. One older file is kept. This covers
-/// some hours of a verbose pod.
-pub const PLAYGROUND_LOG_BYTES: u64 = 16 << 20;
-/// Maximum number of connections through one proxy of a playground. Further ones wait in the accept queue of
-/// the kernel.
-pub const PLAYGROUND_PROXY_CONNECTIONS: usize = 32_768;
-/// Maximum number of answers that a playground's name server caches: a few for each name. Further ones are
-/// not cached.
-pub const PLAYGROUND_DNS_ANSWERS: usize = 1_024;
-/// Maximum number of messages that wait for a playground's driver: a few probes and exits of each pod.
-/// Senders wait when the queue is full.
-pub const PLAYGROUND_MESSAGES: usize = 256;
-/// Maximum number of connections to a playground's API server: a few of each pod.
-pub const PLAYGROUND_API_CONNECTIONS: usize = 256;
-/// Maximum number of connections to a playground's control socket.
-pub const PLAYGROUND_CONTROL_CONNECTIONS: usize = 16;
-/// Maximum size of a request on a playground's control socket, in bytes. The longest valid one has about 40.
-pub const PLAYGROUND_CONTROL_REQUEST_BYTES: usize = 4 << 10;
-/// Maximum size of a response of a playground, in bytes. That of [`PLAYGROUND_PODS`] pods with long names has
-/// about 50 KiB.
-pub const PLAYGROUND_CONTROL_RESPONSE_BYTES: usize = 1 << 20;

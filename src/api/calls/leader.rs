@@ -11,6 +11,10 @@ use crate::api::wire::{deadline, texts};
 use crate::limits;
 use crate::transport::Failure;
 
+/// Number of consecutive checks without a leader after which a stream that requires a leader ends. The checks
+/// are one election timeout apart. As in etcd.
+const LEADERLESS_LOOKS: u32 = 3;
+
 /// Returns whether a call requires a leader.
 pub(in crate::api) fn is_required(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|value| value.as_bytes() == b"true")
@@ -49,7 +53,7 @@ impl LeaderCheck {
         Self { ticks, leaderless: 0 }
     }
 
-    /// Returns when [`limits::LEADERLESS_LOOKS`] checks in a row found no leader, with the failure for the
+    /// Returns when `LEADERLESS_LOOKS` checks in a row found no leader, with the failure for the
     /// call. Never returns for a call that does not require one. Cancel safe.
     pub(in crate::api) async fn lost(&mut self, api: &Context) -> Failure {
         let Some(ticks) = &mut self.ticks else { return std::future::pending().await };
@@ -59,7 +63,7 @@ impl LeaderCheck {
                 self.leaderless = 0;
             } else {
                 self.leaderless += 1;
-                if self.leaderless >= limits::LEADERLESS_LOOKS {
+                if self.leaderless >= LEADERLESS_LOOKS {
                     // The others have a leader. etcd's Go client resumes its watchers there, but not after "no leader".
                     return if api.dismissal.is_cut_off() { texts::STOPPED } else { texts::NO_LEADER }.into();
                 }

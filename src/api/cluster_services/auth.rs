@@ -17,6 +17,10 @@ use crate::proto::etcdserverpb as pb;
 use crate::raft::partial::Written;
 use crate::transport::{Failure, grpc};
 
+/// Maximum number of password checks for one authentication. A check is repeated if the password has changed in
+/// the meantime.
+const AUTHENTICATE_ATTEMPTS: usize = 5;
+
 /// Reads users and roles after this member has applied everything that was acknowledged before the call.
 async fn look<T>(api: &Context, look: impl Fn(&Auth) -> T) -> Result<T, Failure> {
     api.store.barrier().await.map_err(|error| texts::failure(&error))?;
@@ -79,7 +83,7 @@ pub(in crate::api) async fn authenticate(
     while deadline.is_none_or(|deadline| Instant::now() < deadline) {
         let (hash, revision) = look_here(api, |auth| auth.password_of(&name))?.map_err(texts::refusal)?;
         if hash.is_none() || hash != verified {
-            if checks == limits::AUTHENTICATE_ATTEMPTS {
+            if checks == AUTHENTICATE_ATTEMPTS {
                 break;
             }
             // Invented names have one share together.

@@ -7,8 +7,11 @@ use tonic::{Code, Status};
 
 use crate::api::wire::texts;
 use crate::budget::{Charge, Share, Use, Window};
-use crate::limits;
 use crate::transport::{AnswerBody, Failure, grpc};
+
+/// Size up to which the JSON gateway assembles a message of a stream without asking for room, in bytes. A step of history
+/// and a part of a range fit, and were admitted already.
+const ADMITTED_MESSAGE_BYTES: usize = 5 << 20;
 
 /// A gRPC response that is being read.
 #[derive(Debug)]
@@ -42,7 +45,7 @@ impl ResponseReader {
             if let Some(message) = self.take(data) {
                 return Some(Ok(message));
             }
-            if self.buffer.len() <= limits::ADMITTED_MESSAGE_BYTES {
+            if self.buffer.len() <= ADMITTED_MESSAGE_BYTES {
                 self.held.resize(self.buffer.len());
             } else if !self.held.try_resize(self.buffer.len()) {
                 (self.has_ended, self.buffer) = (true, BytesMut::new());

@@ -12,6 +12,7 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -45,6 +46,10 @@ use crate::transport::request::BodyError;
 use crate::transport::unread::Answers;
 use crate::transport::{Afterwards, AnswerBody, Failure};
 
+/// Number of bytes that one read from a websocket returns at most.
+const WEBSOCKET_READ_BYTES: usize = 4 << 10;
+/// Time to wait for the client's close frame when a websocket ends.
+const WEBSOCKET_CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Hashed together with the client's key (RFC 6455, section 1.3).
 const MAGIC: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 /// The only version of the protocol.
@@ -159,7 +164,7 @@ impl Session {
         // Cannot fail: both are halves of one socket.
         let Ok(socket) = to_client.reunite(from_client) else { return };
         // A client that does not answer in time is cut off.
-        let _ = tokio::time::timeout(limits::WEBSOCKET_CLOSE_TIMEOUT, close(socket, end)).await;
+        let _ = tokio::time::timeout(WEBSOCKET_CLOSE_TIMEOUT, close(socket, end)).await;
     }
 
     /// Sends each line of the response as a message, and pings. Returns how to close the websocket.
@@ -249,7 +254,7 @@ fn close_frame(code: CloseCode) -> CloseFrame {
 
 fn config() -> WebSocketConfig {
     WebSocketConfig::default()
-        .read_buffer_size(limits::WEBSOCKET_READ_BYTES)
+        .read_buffer_size(WEBSOCKET_READ_BYTES)
         // Send each message at once.
         .write_buffer_size(0)
         .max_message_size(Some(limits::WEBSOCKET_MESSAGE_BYTES))

@@ -31,6 +31,9 @@ use crate::raft::partial::whole;
 use crate::transport::unread::{Answers, counted_with};
 use crate::transport::{Failure, grpc};
 
+/// Number of pairs of such a read, as a multiple of those of its first part. It fits three parts that double.
+const RANGE_READ_PARTS: i64 = 7;
+
 /// Streams a range in parts.
 pub(in crate::api) fn parts(
     api: Arc<Context>,
@@ -136,7 +139,7 @@ impl RestOfRange {
         if !(held.try_resize(limits::RANGE_READ_BYTES) && held.leaves_as_much()) {
             held.resize(limits::RANGE_PART_BYTES);
         }
-        let limit = (self.part_pairs * limits::RANGE_READ_PARTS).min(self.wanted);
+        let limit = (self.part_pairs * RANGE_READ_PARTS).min(self.wanted);
         let part =
             self.api.store.range_part(Range { limit, ..self.range.clone() }, held.bytes(), Some(share));
         let part = part.await.map_err(|error| texts::failure(&error))?;

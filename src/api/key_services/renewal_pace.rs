@@ -9,6 +9,13 @@ use tokio::time::Instant;
 
 use crate::limits;
 
+/// Maximum time for which a renewal of a lease waits for others.
+const RENEWAL_GATHERING: Duration = Duration::from_millis(100);
+/// Minimum time since the last renewal of a stream, for the next one to wait. So waiting slows no client by more than a tenth.
+const GATHERED_RENEWAL_PAUSE: Duration = Duration::from_secs(1);
+/// Minimum time that a lease has left, for its renewal to wait: the time that a peer has for an answer.
+const GATHERED_RENEWAL_MARGIN: Duration = limits::PEER_ANSWER_TIMEOUT;
+
 /// The last renewal that a stream was granted.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::api) struct Renewed {
@@ -24,10 +31,10 @@ pub(super) fn gathers_until(last: Option<Renewed>, id: i64, now: Instant, start:
     let last = last.filter(|last| last.id == id)?;
     let pause = now.saturating_duration_since(last.asked);
     let left = Duration::from_secs(u64::try_from(last.ttl).ok()?).saturating_sub(pause);
-    let period = limits::RENEWAL_GATHERING;
+    let period = RENEWAL_GATHERING;
     let passed =
         Duration::from_nanos((now.saturating_duration_since(start).as_nanos() % period.as_nanos()) as u64);
-    (pause >= limits::GATHERED_RENEWAL_PAUSE && left >= limits::GATHERED_RENEWAL_MARGIN)
+    (pause >= GATHERED_RENEWAL_PAUSE && left >= GATHERED_RENEWAL_MARGIN)
         .then(|| now + period.saturating_sub(passed))
 }
 

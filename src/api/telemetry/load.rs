@@ -12,6 +12,14 @@ use crate::mvcc::usage::segments_length;
 use crate::proto::sharing::load_request::By;
 use crate::proto::sharing::{LoadPeriod, LoadRow};
 
+/// Time that one set of the tables of load covers.
+const LOAD_SLOT: Duration = Duration::from_secs(10);
+/// Number of rows that such a table keeps. The table that is being written has up to twice as many. With the longest
+/// names, all tables take 8 MB.
+const LOAD_ROWS: usize = 128;
+/// Length to which the name of a row is cut, in bytes.
+const LOAD_NAME_BYTES: usize = 128;
+
 /// What some calls have cost.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::api) struct Load {
@@ -45,7 +53,7 @@ pub(in crate::api) fn prefix_of(key: &[u8]) -> &[u8] {
 }
 
 fn cut(name: &[u8]) -> &[u8] {
-    name.get(..limits::LOAD_NAME_BYTES).unwrap_or(name)
+    name.get(..LOAD_NAME_BYTES).unwrap_or(name)
 }
 
 #[derive(Debug, Default)]
@@ -68,7 +76,7 @@ impl Table {
         rows.sort_by_key(|(_, load)| {
             Reverse(load.calls * limits::LOAD_BYTES_PER_CALL + load.bytes_in + load.bytes_out)
         });
-        rows.drain(rows.len().min(limits::LOAD_ROWS)..).for_each(|(_, load)| self.others.add(load));
+        rows.drain(rows.len().min(LOAD_ROWS)..).for_each(|(_, load)| self.others.add(load));
         rows
     }
 
@@ -85,7 +93,7 @@ pub(in crate::api) struct LoadTables(VecDeque<(u64, [Table; 3])>);
 
 /// Returns the number of the slot at this time since the start.
 fn slot(time: Duration) -> u64 {
-    time.as_secs() / limits::LOAD_SLOT.as_secs()
+    time.as_secs() / LOAD_SLOT.as_secs()
 }
 
 impl LoadTables {
@@ -98,12 +106,12 @@ impl LoadTables {
                 .back_mut()
                 .into_iter()
                 .flat_map(|(_, tables)| tables)
-                .for_each(|table| table.shrink_above(limits::LOAD_ROWS));
+                .for_each(|table| table.shrink_above(LOAD_ROWS));
             self.0.push_back((slot(now), Default::default()));
         }
         for (table, name) in self.0.back_mut().into_iter().flat_map(|(_, tables)| tables).zip(names) {
             table.add(cut(name), load);
-            table.shrink_above(2 * limits::LOAD_ROWS);
+            table.shrink_above(2 * LOAD_ROWS);
         }
     }
 
@@ -155,7 +163,7 @@ mod tests {
             }
         }
         let names = || tables.0.iter().flat_map(|(_, tables)| tables).flat_map(|table| table.rows.keys());
-        assert!(names().count() <= 92 * 3 * limits::LOAD_ROWS && names().all(|name| name.len() <= 128));
+        assert!(names().count() <= 92 * 3 * LOAD_ROWS && names().all(|name| name.len() <= 128));
         let LoadPeriod { rows, others, .. } =
             tables.period(Duration::from_secs(999), Duration::from_mins(1), By::Prefix);
         assert_eq!((&rows[0].name[..], rows[0].calls), (&b"zealous"[..], 700));

@@ -8,7 +8,9 @@ use std::fmt::Write as _;
 use prost::encoding::{WireType, decode_key, decode_varint};
 
 use crate::api::wire::method_list::Unary;
-use crate::limits;
+
+/// Maximum number of bytes of a key in such a line.
+const KEY_SHOWN_BYTES: usize = 64;
 
 /// Fields of a message: number, name and form.
 type Fields = [(u32, &'static str, Form)];
@@ -145,10 +147,10 @@ fn write(text: &mut String, fields: &Fields, mut bytes: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Returns a key as text without control characters, and at most [`limits::KEY_SHOWN_BYTES`] of its `length`
+/// Returns a key as text without control characters, and at most `KEY_SHOWN_BYTES` of its `length`
 /// bytes.
 fn key(bytes: &[u8], length: usize) -> String {
-    let shown = bytes.get(..limits::KEY_SHOWN_BYTES).unwrap_or(bytes);
+    let shown = bytes.get(..KEY_SHOWN_BYTES).unwrap_or(bytes);
     let is_cut = shown.len() < length;
     let mut text = String::with_capacity(shown.len());
     let mut chunks = shown.utf8_chunks().peekable();
@@ -213,16 +215,12 @@ mod tests {
 
     #[test]
     fn keys_are_short_and_text() {
-        let long = "é".repeat(limits::KEY_SHOWN_BYTES);
-        let shown = format!("{}…", "é".repeat(limits::KEY_SHOWN_BYTES / 2));
+        let long = "é".repeat(KEY_SHOWN_BYTES);
+        let shown = format!("{}…", "é".repeat(KEY_SHOWN_BYTES / 2));
         assert_eq!(key(long.as_bytes(), long.len()), shown);
         let odd = format!("a{long}");
         let cut = key(odd.as_bytes(), odd.len());
-        assert_eq!(
-            cut,
-            format!("a{}…", "é".repeat(limits::KEY_SHOWN_BYTES / 2 - 1)),
-            "a cut character is left out"
-        );
+        assert_eq!(cut, format!("a{}…", "é".repeat(KEY_SHOWN_BYTES / 2 - 1)), "a cut character is left out");
         assert_eq!(key(b"a\n\"\x1b[31m\xff", 9), "a\\n\\\"\\u{1b}[31m\\xff");
     }
 

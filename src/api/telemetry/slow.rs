@@ -17,10 +17,11 @@ use crate::api::wire::response::Answer;
 use crate::budget::User;
 use crate::config::SlowRequests;
 use crate::env::Clock;
-use crate::limits;
 use crate::metrics::running::{self, Running, Stage, Stages};
 use crate::transport::encoded::PREFIX_BYTES;
 
+/// Maximum number of log lines about slow requests in a second. When a disk stalls, all requests are slow.
+const SLOW_REQUEST_LINES: u32 = 10;
 /// The target of the log lines, which the manual names for filters.
 const TARGET: &str = "setstone::api::slow";
 
@@ -293,7 +294,7 @@ impl Lines {
                 *self.until.insert(now + Duration::from_secs(1))
             }
         };
-        if self.written < limits::SLOW_REQUEST_LINES {
+        if self.written < SLOW_REQUEST_LINES {
             self.written += 1;
             return LineFate::Line;
         }
@@ -323,7 +324,7 @@ mod tests {
     #[test]
     fn a_second_has_a_few_lines_and_one_report() {
         let (mut lines, start) = (Lines::default(), Instant::now());
-        for _ in 0..limits::SLOW_REQUEST_LINES {
+        for _ in 0..SLOW_REQUEST_LINES {
             assert_eq!(lines.take(start, SECOND), LineFate::Line);
         }
         assert_eq!(lines.take(start, SECOND), LineFate::FirstLeftOut { until: start + SECOND });

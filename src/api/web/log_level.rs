@@ -22,6 +22,9 @@ use crate::limits;
 use crate::transport::AnswerBody;
 use crate::transport::unread::Answers;
 
+/// Maximum size of a request for another log level, in bytes.
+const LOG_LEVEL_BYTES: usize = 4 << 10;
+
 /// Path of the log level.
 pub(in crate::api) const PATH: &str = "/config/local/log";
 
@@ -79,7 +82,7 @@ where
             error(StatusCode::FORBIDDEN, NOT_LOCAL)
         }
         Method::PUT => {
-            let body = Limited::new(request.into_body(), limits::LOG_LEVEL_BYTES).collect();
+            let body = Limited::new(request.into_body(), LOG_LEVEL_BYTES).collect();
             let body = match tokio::time::timeout(limits::REQUEST_BODY_TIMEOUT, body).await {
                 Ok(Ok(body)) => body.to_bytes(),
                 Ok(Err(reason)) => return error(StatusCode::BAD_REQUEST, &format!("Invalid body: {reason}")),

@@ -17,6 +17,9 @@ use crate::mvcc::{Event, EventKind, KeyValue};
 use crate::proto::{etcdserverpb as pb, mvccpb};
 use crate::watch::{Delivery, Encode, Message, Outgoing, ReadFailure, Receiver};
 
+/// Size of the chunks that a stream of watchers passes to HTTP/2, in bytes. Larger events are passed without
+/// a copy.
+const WATCH_CHUNK_BYTES: usize = 16 << 10;
 /// Tag of `WatchResponse.events`, and of `Event.prev_kv`.
 const EVENTS_TAG: u8 = 11 << 3 | 2;
 const PREVIOUS_TAG: u8 = 3 << 3 | 2;
@@ -142,7 +145,7 @@ impl Sending {
 
     /// Encodes the responses for a few watchers.
     fn fill(&mut self, call: &Call) {
-        while self.chunks.is_empty() && self.chunk.len() < limits::WATCH_CHUNK_BYTES {
+        while self.chunks.is_empty() && self.chunk.len() < WATCH_CHUNK_BYTES {
             let Some((receiver, same_part)) = self.next_receiver() else { return };
             let reused = self.shared.take().filter(|(last, _)| same_part && last.gets_the_same_as(&receiver));
             let encoded = match reused {
@@ -212,7 +215,7 @@ impl Sending {
             Some((_, size)) => *size += 5 + length,
             None => self.sizes.push((watch_id, 5 + length)),
         }
-        self.chunk.reserve(5 + length.min(limits::WATCH_CHUNK_BYTES));
+        self.chunk.reserve(5 + length.min(WATCH_CHUNK_BYTES));
         self.chunk.put_u8(0);
         self.chunk.put_u32(length as u32);
         // A header is far shorter than 128 bytes, so its length is one byte.
@@ -225,7 +228,7 @@ impl Sending {
     }
 
     fn put(&mut self, piece: &Bytes) {
-        if piece.len() < limits::WATCH_CHUNK_BYTES {
+        if piece.len() < WATCH_CHUNK_BYTES {
             self.chunk.put_slice(piece);
         } else {
             self.finish_chunk();
@@ -249,7 +252,7 @@ fn parts(outgoing: &Outgoing) -> impl Iterator<Item = &Bytes> {
 fn encode_events(message: &Message) -> Encoded {
     // A buffer that grows would copy the events again.
     let room = |outgoing: &Outgoing| {
-        let copied = parts(outgoing).map(Bytes::len).filter(|length| *length < limits::WATCH_CHUNK_BYTES);
+        let copied = parts(outgoing).map(Bytes::len).filter(|length| *length < WATCH_CHUNK_BYTES);
         1 + prost::length_delimiter_len(outgoing.bytes()) + copied.sum::<usize>()
     };
     let mut now = BytesMut::with_capacity(FRAGMENT.len() + message.events.iter().map(room).sum::<usize>());
@@ -261,14 +264,14 @@ fn encode_events(message: &Message) -> Encoded {
         now.put_u8(EVENTS_TAG);
         encode_varint(outgoing.bytes() as u64, &mut now);
         for part in parts(outgoing) {
-            if part.len() < limits::WATCH_CHUNK_BYTES {
+            if part.len() < WATCH_CHUNK_BYTES {
                 now.put_slice(part);
             } else {
                 bytes += now.len() + part.len();
                 pieces.extend([now.split().freeze(), part.clone()]);
             }
         }
-        if now.len() >= limits::WATCH_CHUNK_BYTES {
+        if now.len() >= WATCH_CHUNK_BYTES {
             bytes += now.len();
             pieces.push(now.split().freeze());
         }

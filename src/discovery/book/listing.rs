@@ -2,6 +2,7 @@
 //! cache: after all pods were replaced, DNS has their old addresses for half a minute (docs/design/dns.md).
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -12,6 +13,11 @@ use crate::env::Lookup;
 use crate::env::kubernetes::Kubernetes;
 use crate::env::owner::ListedPod;
 use crate::limits;
+
+/// Interval at which a young pod lists the pods of its set while it seeks a peer. It is one small request.
+const PODS_INTERVAL: Duration = Duration::from_secs(1);
+/// Time for which a list of the pods replaces DNS. It covers a request that fails between two lists.
+const PODS_FRESH: Duration = Duration::from_secs(10);
 
 impl AddressBook {
     /// Lists the pods whenever a peer needs a connection, until `cancel`. Without the permission for it, DNS
@@ -36,7 +42,7 @@ impl AddressBook {
                 }
                 // After that time, DNS has the new addresses as well.
                 let is_young = born.elapsed() < limits::DNS_CACHE;
-                sleep(if is_young { limits::PODS_INTERVAL } else { limits::DNS_LOST }).await;
+                sleep(if is_young { PODS_INTERVAL } else { limits::DNS_LOST }).await;
             }
         };
         tokio::select! {
@@ -75,7 +81,7 @@ impl AddressBook {
 
     /// Returns whether the API server answers, so that DNS need not be asked for pods.
     pub(super) fn is_listed(&self) -> bool {
-        self.state.lock().listed.is_some_and(|at| at.elapsed() < limits::PODS_FRESH)
+        self.state.lock().listed.is_some_and(|at| at.elapsed() < PODS_FRESH)
     }
 }
 

@@ -94,7 +94,7 @@ async fn pods_are_listed_while_a_peer_is_sought() {
             sleep(limits::PEER_REDIAL).await;
         }
     };
-    timeout((limits::PODS_INTERVAL + SLOW) * 3, found).await.unwrap();
+    timeout((PODS_INTERVAL + SLOW) * 3, found).await.unwrap();
     cancel.cancel();
     task.await.unwrap();
 }

@@ -14,6 +14,11 @@ use crate::identity::NodeId;
 use crate::limits;
 use crate::membership::values::leading::Leading;
 
+/// Number of absences that lengthen that time, to 36 minutes.
+const ABSENCES: u32 = 3;
+/// Multiple of that time after which the absences of a steady member are forgotten: an hour.
+const ABSENCES_KEPT: u32 = 360;
+
 /// The recent past of all members.
 pub(in crate::membership) struct Steadiness {
     /// Silence after which a vote moves; zero if none does.
@@ -64,8 +69,8 @@ impl Steadiness {
             }
             let is_absent = lasts(record.silent_since, absence);
             if is_absent && !record.is_absent {
-                record.absences = limits::ABSENCES.min(record.absences + 1);
-            } else if lasts(record.back_since, steady * limits::ABSENCES_KEPT) {
+                record.absences = ABSENCES.min(record.absences + 1);
+            } else if lasts(record.back_since, steady * ABSENCES_KEPT) {
                 record.absences = 0;
             }
             record.is_absent = is_absent || record.is_absent && record.silent_since.is_some();

@@ -24,6 +24,9 @@ use crate::membership::values::own::Own;
 use crate::proto::peer;
 use crate::proto::peer::membership_client::MembershipClient;
 
+/// Interval at which the name of the headless service is resolved.
+const SERVICE_INTERVAL: Duration = Duration::from_secs(2);
+
 /// Outcome of one question.
 pub(in crate::membership) enum Outcome {
     /// Outcome for a pod, with the names of other pods whose addresses it reported.
@@ -255,7 +258,7 @@ impl Asking {
             }
             Outcome::Service(found) => {
                 self.service_in_flight = false;
-                self.service_due = now + limits::SERVICE_INTERVAL;
+                self.service_due = now + SERVICE_INTERVAL;
                 match found {
                     Ok(found) => {
                         self.found = found;

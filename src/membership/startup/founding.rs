@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::time::timeout;
@@ -20,6 +21,9 @@ use crate::membership::values::disk::Disk;
 use crate::membership::values::own::Own;
 use crate::proto::peer::membership_client::MembershipClient;
 use crate::proto::peer::prepare_response;
+
+/// Time for a disk to store the identity of a first bootstrap: a few fsyncs, even on a slow disk.
+const PREPARE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An attempt at a first bootstrap.
 pub(in crate::membership) struct Attempt {
@@ -110,11 +114,10 @@ impl Attempt {
         let identity = self.identity(NodeId::new(peer.ordinal, NodeId::FIRST_INCARNATION), before);
         let mut client = MembershipClient::new(channels.channel(peer, Path::Data))
             .max_decoding_message_size(limits::HELLO_BYTES);
-        let answer =
-            timeout(limits::PREPARE_TIMEOUT, client.prepare(wire::to_prepare(name.to_owned(), &identity)))
-                .await
-                .map_err(|_| "no answer in time".to_owned())?
-                .map_err(|status| status.to_string())?;
+        let answer = timeout(PREPARE_TIMEOUT, client.prepare(wire::to_prepare(name.to_owned(), &identity)))
+            .await
+            .map_err(|_| "no answer in time".to_owned())?
+            .map_err(|status| status.to_string())?;
         let named = wire::level_in(answer.metadata());
         match answer.into_inner().outcome {
             Some(prepare_response::Outcome::Accepted(_)) => founder_level(named?),

@@ -2,6 +2,8 @@
 //! its new identity. The starter repeats a failed attempt. The nonce is durable before it is first sent, so
 //! the same disk always gets the same id.
 
+use std::time::Duration;
+
 use tokio::time::timeout;
 
 use crate::discovery::{Path, Peer, PeerChannels};
@@ -14,6 +16,9 @@ use crate::membership::values::answers::Answers;
 use crate::membership::values::own::Own;
 use crate::proto::peer::admit_response;
 use crate::proto::peer::membership_client::MembershipClient;
+
+/// Time for a leader to admit a disk: one log entry for the ID, and one for the learner, each up to 2 s on slow ground.
+const ADMIT_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// Why a disk was not admitted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,7 +75,7 @@ impl Attempt<'_> {
         let (name, peer) = &self.leader;
         let mut client = MembershipClient::new(channels.channel(peer, Path::Data))
             .max_decoding_message_size(limits::HELLO_BYTES);
-        let answer = timeout(limits::ADMIT_TIMEOUT, client.admit(wire::to_admit(name.clone(), &applicant)))
+        let answer = timeout(ADMIT_TIMEOUT, client.admit(wire::to_admit(name.clone(), &applicant)))
             .await
             .map_err(|_| format!("{name} did not answer in time"))?
             .map_err(|status| format!("{name}: {}", status.message()))?;

@@ -7,6 +7,8 @@
 //! outwaits a predecessor that drains behind a proxy. Pods ask too, because a manifest may fix their
 //! namespace.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
@@ -19,6 +21,9 @@ use crate::membership::values::own::Own;
 use crate::proto::peer;
 use crate::proto::peer::membership_client::MembershipClient;
 
+/// Time for which a starting member asks its own peer address without an answer. Some networks lead no member to itself,
+/// so each of their starts takes this long.
+const OWN_ADDRESS_PATIENCE: Duration = Duration::from_secs(1);
 const HINT: &str = "if this data directory is a copy, stop this process, and start from a backup with addresses of its own: \
                     a copy can damage the original cluster as soon as the other process is down. Otherwise stop the other process";
 
@@ -47,7 +52,7 @@ async fn answers_at(address: &Peer, own: &Own, disk: &Disk, channels: &PeerChann
             }
         }
     };
-    timeout(limits::OWN_ADDRESS_PATIENCE, asking).await.unwrap_or(false)
+    timeout(OWN_ADDRESS_PATIENCE, asking).await.unwrap_or(false)
 }
 
 /// Returns what a member does while its original answers.

@@ -44,6 +44,11 @@ use crate::membership::values::objection::{Objection, Obstacle};
 use crate::membership::values::own::Own;
 use crate::membership::values::text::list;
 
+/// Pause between two attempts at a first bootstrap.
+const BOOTSTRAP_RETRY: Duration = Duration::from_secs(1);
+/// Pause between two requests for admission.
+const ADMIT_RETRY: Duration = Duration::from_millis(500);
+
 /// Configuration of the starter.
 pub(crate) struct StarterConfig {
     /// This pod as its peers see it.
@@ -382,7 +387,7 @@ impl Starter {
                     tracing::info!(%cluster, reason, "not admitted yet; asking again");
                 }
                 self.broke_off = Some(reason);
-                self.no_attempt_before = Instant::now() + limits::ADMIT_RETRY;
+                self.no_attempt_before = Instant::now() + ADMIT_RETRY;
             }
         }
     }
@@ -414,7 +419,7 @@ impl Starter {
                 let mut guard = self.prepare_lock.hold().await;
                 if self.local.disk().cluster != prepared.cluster || guard.is_closed() {
                     tracing::warn!(cluster = %prepared.cluster, "another pod founds a cluster too; trying again");
-                    self.no_attempt_before = Instant::now() + limits::BOOTSTRAP_RETRY;
+                    self.no_attempt_before = Instant::now() + BOOTSTRAP_RETRY;
                     return;
                 }
                 guard.close();
@@ -435,7 +440,7 @@ impl Starter {
                     tracing::warn!(reason, "the first bootstrap failed; trying again");
                 }
                 self.broke_off = Some(reason);
-                self.no_attempt_before = Instant::now() + limits::BOOTSTRAP_RETRY;
+                self.no_attempt_before = Instant::now() + BOOTSTRAP_RETRY;
             }
         }
     }

@@ -13,6 +13,10 @@ use crate::limits;
 use crate::membership::ports::local::Lead;
 use crate::mvcc::cluster::ClusterEvent;
 
+/// Maximum number of events that a member holds until the cluster accepts them. Further events are only
+/// written to its log output.
+const EVENTS_WAITING: usize = 64;
+
 /// Accepts events of this pod. Cheap to clone.
 #[derive(Clone)]
 pub struct Journal {
@@ -39,7 +43,7 @@ impl Journal {
         random: Arc<dyn Random>,
         lead: Arc<dyn Lead>,
     ) -> (Self, JournalKeeper) {
-        let (waiting, told) = mpsc::channel(limits::EVENTS_WAITING);
+        let (waiting, told) = mpsc::channel(EVENTS_WAITING);
         let open = watch::Sender::new(0);
         (
             Self { name: name.into(), clock, random, waiting, open: open.clone() },

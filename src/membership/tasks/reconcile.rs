@@ -27,6 +27,12 @@ use crate::membership::values::leading::{Leading, Rules};
 use crate::metrics::Metrics;
 use crate::supervisor::Duty;
 
+/// Number of consecutive checks that a member outside the desired size must leave unanswered before it is
+/// removed: two seconds.
+const REMOVAL_LOOKS: u32 = 8;
+/// Time for which a request to retire stays valid. A member repeats it five times per second.
+const RETIRE_MEMORY: Duration = Duration::from_secs(5);
+
 /// Members that asked to be retired, with the time of their last request. An entry expires when the member
 /// stops asking, because it restarted or is gone.
 #[derive(Default)]
@@ -46,7 +52,7 @@ impl Retiring {
 
     fn now(&self) -> BTreeSet<NodeId> {
         let mut asked = self.asked.lock();
-        asked.retain(|_, at| at.elapsed() < limits::RETIRE_MEMORY);
+        asked.retain(|_, at| at.elapsed() < RETIRE_MEMORY);
         asked.keys().copied().collect()
     }
 }
@@ -68,7 +74,7 @@ impl SilentMembers {
     }
 
     fn beyond_limit(&self) -> BTreeSet<NodeId> {
-        let long = self.0.iter().filter(|(_, looks)| **looks >= limits::REMOVAL_LOOKS);
+        let long = self.0.iter().filter(|(_, looks)| **looks >= REMOVAL_LOOKS);
         long.map(|(id, _)| *id).collect()
     }
 }
@@ -260,11 +266,11 @@ mod tests {
             }
             silent.beyond_limit()
         };
-        assert_eq!(looks(&mut silent, &view, limits::REMOVAL_LOOKS - 1), [].into());
+        assert_eq!(looks(&mut silent, &view, REMOVAL_LOOKS - 1), [].into());
         view.answering.insert(id(1));
         assert_eq!(looks(&mut silent, &view, 1), [].into(), "it answered");
         view.answering.remove(&id(1));
-        assert_eq!(looks(&mut silent, &view, limits::REMOVAL_LOOKS), [id(1)].into());
+        assert_eq!(looks(&mut silent, &view, REMOVAL_LOOKS), [id(1)].into());
         view.desired = Desired::Unknown("no answer".into());
         assert_eq!(looks(&mut silent, &view, 1), [].into(), "nobody is outside now");
     }

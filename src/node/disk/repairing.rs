@@ -2,12 +2,15 @@
 //! before consensus starts (docs/design/repair.md).
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::{LocalDisk, held_of, start_error};
 use crate::error::Error;
 use crate::identity::NodeId;
-use crate::limits;
 use crate::raft::{Damaged, Dial, OpenError, Opening};
+
+/// Time between two attempts of a starting member to get the state of another one.
+const REPAIR_RETRY: Duration = Duration::from_secs(1);
 
 /// A damaged disk, and the answers to its last attempt at a repair.
 pub(super) struct Repair {
@@ -73,7 +76,7 @@ impl LocalDisk {
             }
             repair.answers = refusals;
         }
-        tokio::time::sleep(limits::REPAIR_RETRY).await;
+        tokio::time::sleep(REPAIR_RETRY).await;
         Ok(None)
     }
 

@@ -1,11 +1,15 @@
 //! Which voters answer their leader, but do not catch up (docs/design/links.md). Pure.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
 use crate::limits;
 use crate::status::Follower;
+
+/// Time for which the lag of a voter is remembered while no leader reports it. It bridges one survey, as in an election.
+const LAG_MEMORY: Duration = Duration::from_secs(15);
 
 /// The recent past of the voters that lack committed entries, by their node ids.
 #[derive(Debug, Default)]
@@ -51,7 +55,7 @@ impl Lags {
     /// Notes what the leader has reported in a survey. `followers` is empty if no leader has answered.
     pub(super) fn note(&mut self, followers: &[Follower], committed: u64, now: Instant) {
         // An election or a missed heartbeat must not restart the wait, but a member that is down has no lag.
-        self.0.retain(|_, lag| lag.samples.back().is_some_and(|last| now - last.at < limits::LAG_MEMORY));
+        self.0.retain(|_, lag| lag.samples.back().is_some_and(|last| now - last.at < LAG_MEMORY));
         for follower in followers {
             self.0.entry(follower.id.clone()).or_default().note(follower, committed, now);
         }
@@ -65,7 +69,6 @@ impl Lags {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use super::*;
 

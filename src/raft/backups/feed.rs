@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
@@ -22,6 +23,13 @@ use crate::proto::changes::Rest;
 use crate::proto::content::Lease;
 use crate::proto::standby::{self as pb, FeedRequest, FeedResponse, RoleState};
 use crate::raft::machine::View;
+
+/// Shortest time between two looks of a feed at the state.
+const FEED_PAUSE: Duration = Duration::from_millis(5);
+/// Further time for each lease. A look may compare all leases under the lock of the state, in a fiftieth of this time.
+const FEED_PAUSE_PER_LEASE: Duration = Duration::from_nanos(500);
+/// Time without a log entry after which a feed checks that its member is not cut off.
+const FEED_IDLE: Duration = Duration::from_secs(1);
 
 impl Backups {
     /// Returns the role with all that was acknowledged before the call.
@@ -194,14 +202,10 @@ impl Feed {
         }
         let (machine, seen) = (self.backups.core.machine(), self.look.index);
         // The pause is the purpose: it gathers changes, and leaves the lock of the state to the writes.
-        sleep_until(
-            self.looked + limits::FEED_PAUSE + limits::FEED_PAUSE_PER_LEASE * machine.figures().leases as u32,
-        )
-        .await;
+        sleep_until(self.looked + FEED_PAUSE + FEED_PAUSE_PER_LEASE * machine.figures().leases as u32).await;
         let mut applied = machine.watch_applied();
-        let is_idle = timeout(limits::FEED_IDLE, applied.wait_for(|id| id.is_some_and(|id| id.index > seen)))
-            .await
-            .is_err();
+        let is_idle =
+            timeout(FEED_IDLE, applied.wait_for(|id| id.is_some_and(|id| id.index > seen))).await.is_err();
         if is_idle {
             self.backups.reads.barrier().await?;
         }

@@ -4,8 +4,12 @@
 use std::time::Duration;
 
 use super::Backups;
-use crate::limits;
 use crate::mvcc::conditions::{ConditionChange, POSITIONS_LEVEL, StandbyPosition};
+
+/// Shortest time between two log entries about a standby that advances.
+const STANDBY_POSITION_PACE: Duration = Duration::from_secs(10);
+/// The same for one that does not. It is well below `limits::STANDBY_REMEMBERED`.
+const STANDBY_POSITION_REFRESH: Duration = Duration::from_mins(10);
 
 /// Returns whether `now` is worth a log entry.
 fn is_due(recorded: Option<&StandbyPosition>, now: StandbyPosition) -> bool {
@@ -14,8 +18,8 @@ fn is_due(recorded: Option<&StandbyPosition>, now: StandbyPosition) -> bool {
     let age = Duration::from_millis(now.reported.abs_diff(recorded.reported));
     match now.revision.cmp(&recorded.revision) {
         std::cmp::Ordering::Less => true,
-        std::cmp::Ordering::Equal => age >= limits::STANDBY_POSITION_REFRESH,
-        std::cmp::Ordering::Greater => age >= limits::STANDBY_POSITION_PACE,
+        std::cmp::Ordering::Equal => age >= STANDBY_POSITION_REFRESH,
+        std::cmp::Ordering::Greater => age >= STANDBY_POSITION_PACE,
     }
 }
 

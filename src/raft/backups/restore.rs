@@ -27,6 +27,9 @@ use crate::raft::codec;
 use crate::raft::store::Items;
 use crate::supervisor::{Rounds, Task};
 
+/// Time for which a member retries one step of a restore, for example while there is no leader.
+const RESTORE_PATIENCE: Duration = Duration::from_mins(1);
+
 impl Backups {
     /// Replaces the content, as `Gate::restore` describes.
     pub(in crate::raft) async fn restore(
@@ -108,7 +111,7 @@ impl Backups {
 
     /// Proposes a step of a restore until its outcome is known.
     async fn propose_restore(&self, by: &Principal, command: &RestoreCommand) -> Result<(Reply, u64), Error> {
-        let deadline = Instant::now() + limits::RESTORE_PATIENCE;
+        let deadline = Instant::now() + RESTORE_PATIENCE;
         loop {
             let request = Request::of(by.clone(), Command::Restore(command.clone()));
             match self.writes.propose(request).await {
@@ -321,5 +324,5 @@ pub(super) async fn abandon_idle(backups: Arc<Backups>, rounds: Rounds) {
 /// Time without a new piece after which the leader abandons a restore. The member that restores gives up
 /// first.
 fn idle_limit() -> Duration {
-    limits::RESTORE_IDLE + limits::RESTORE_PATIENCE
+    limits::RESTORE_IDLE + RESTORE_PATIENCE
 }

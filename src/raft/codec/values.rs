@@ -10,6 +10,9 @@ use crate::mvcc::Frames;
 use crate::proto::content::item::Item;
 use crate::proto::{content, log};
 
+/// Size of the values from which on a worker passes its other tasks on while it compresses or decompresses them, in
+/// bytes. Compressing them takes about 5 ms.
+const LONG_COMPRESSION_BYTES: usize = 1 << 20;
 const UNSOUND: CodecError = CodecError::Missing("a sound compressed value");
 
 /// The lowest level that a request with frames names.
@@ -20,7 +23,7 @@ pub(super) fn compress(request: &mut log::Request, bytes: usize) {
     if !compression::is_worthwhile(bytes) {
         return;
     }
-    may_block_if(bytes >= limits::LONG_COMPRESSION_BYTES, || {
+    may_block_if(bytes >= LONG_COMPRESSION_BYTES, || {
         for (position, value) in (0..).zip(values(&mut request.command)) {
             if let Some(frame) = compression::compress(value) {
                 *value = frame;

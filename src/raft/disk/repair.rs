@@ -11,7 +11,6 @@ use super::open::Damaged;
 use super::rebuild;
 use crate::env::run_blocking;
 use crate::identity::{Member, NodeId};
-use crate::limits;
 use crate::mvcc::alarm::AlarmKind;
 use crate::proto::peer::Envelope;
 use crate::proto::repairs::repairs_client::RepairsClient;
@@ -23,6 +22,13 @@ use crate::raft::peers::Peers;
 use crate::raft::peers::connections::{Dial, Lane};
 use crate::raft::snapshot;
 
+/// Time for another member to read its snapshot before it offers it: 16 MiB/s for 28 GiB. A member that is gone ends the
+/// call earlier, with its connection.
+const OFFER_TIMEOUT: Duration = Duration::from_mins(30);
+/// Time by which a damaged member tries for its turn later than the member before it. It covers two round trips between
+/// regions. With longer ones the members collide more often, and try again.
+const REPAIR_STAGGER: Duration = Duration::from_millis(200);
+
 /// Asks a member for a snapshot that holds the entry `at_least`. The member reads all of it first.
 async fn ask(
     client: &mut RepairsClient<tonic::transport::Channel>,
@@ -31,7 +37,7 @@ async fn ask(
 ) -> Result<StateOffer, Status> {
     let late = |_| Status::deadline_exceeded("it did not verify its snapshot in time");
     let asked = client.offer_state(OfferStateRequest { envelope: Some(envelope), at_least });
-    Ok(tokio::time::timeout(limits::OFFER_TIMEOUT, asked).await.map_err(late)??.into_inner())
+    Ok(tokio::time::timeout(OFFER_TIMEOUT, asked).await.map_err(late)??.into_inner())
 }
 
 impl Damaged {
@@ -137,7 +143,7 @@ impl Repairer {
     pub(crate) async fn take_repair_turn(&self, patience: Duration) -> bool {
         // Two members that see each other's claim both give way. They must not meet again.
         let earlier = self.others().into_iter().filter(|id| *id < self.core.id()).count();
-        tokio::time::sleep(limits::REPAIR_STAGGER.saturating_mul(earlier as u32)).await;
+        tokio::time::sleep(REPAIR_STAGGER.saturating_mul(earlier as u32)).await;
         // A claim that is bound to fail would only hold up the others.
         if !self.may_restart(patience).await {
             return false;

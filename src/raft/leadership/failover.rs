@@ -10,6 +10,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::OptionFuture;
@@ -26,6 +27,9 @@ use crate::limits;
 use crate::raft::peers::evidence::{LeaderFacts, LeaderProcess, Probe, shows_end};
 use crate::raft::peers::majority::is_majority;
 use crate::raft::types::{self, TypeConfig};
+
+/// First pause between the probes of a leader whose streams have ended. It doubles up to the default heartbeat interval.
+const PROBE_PAUSE: Duration = Duration::from_millis(1);
 
 /// A voter's answer to a request for its pre-vote. `L` is the end of a log.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +77,7 @@ impl Leadership {
     /// Probes a leader without streams, until it returns, is replaced or times out. Returns it if it seems to have ended,
     /// and whether that counts as evidence.
     async fn investigate(&self, changes: &mut watch::Receiver<LeaderFacts>) -> Option<(LeaderProcess, bool)> {
-        let (peers, mut pause) = (self.peers.channels(), limits::PROBE_PAUSE);
+        let (peers, mut pause) = (self.peers.channels(), PROBE_PAUSE);
         loop {
             let facts = *changes.borrow_and_update();
             let leader =

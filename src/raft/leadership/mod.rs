@@ -35,8 +35,10 @@ use super::sickness::Sickness;
 use super::space::free_space::FreeSpace;
 use crate::dismissal::{Dismissal, Partition};
 use crate::identity::NodeId;
-use crate::limits;
 use crate::supervisor::Task;
+
+/// Number of requests for a hand-over that wait for the judge: one for each part that asks.
+const STEP_DOWN_REQUESTS: usize = 4;
 
 /// What the judge needs to send the clients of the ports to other members.
 #[derive(Clone, Default)]
@@ -98,7 +100,7 @@ impl Leadership {
         free_space: &Arc<FreeSpace>,
         setup: LeadershipSetup,
     ) -> Arc<Self> {
-        let (step_downs, calls) = mpsc::channel(limits::STEP_DOWN_REQUESTS);
+        let (step_downs, calls) = mpsc::channel(STEP_DOWN_REQUESTS);
         let leadership = Arc::new(Self {
             core: core.clone(),
             peers: peers.clone(),

@@ -11,6 +11,11 @@ use super::Leadership;
 use crate::limits;
 use crate::raft::peers::majority::is_majority;
 
+/// Time without a commit, besides the slack, after which a leader that hears its peers hands over. The writes that wait
+/// have failed by then.
+const STALL_TIME: Duration = Duration::from_secs(10);
+/// Rate of the narrowest link, 4 Mbit/s, over which large entries still get their time before that hand-over.
+const NARROW_LINK_BYTES_PER_SECOND: u64 = 500_000;
 /// Time between two checks.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -39,7 +44,7 @@ impl Stall {
 /// `first` is the size of the first entry, and `all` that of all, in bytes.
 fn time_on_link(first: u64, all: u64, peers: u64) -> Duration {
     let message = first.max(all.min(limits::APPEND_BYTES as u64));
-    Duration::from_secs(message * peers / limits::NARROW_LINK_BYTES_PER_SECOND)
+    Duration::from_secs(message * peers / NARROW_LINK_BYTES_PER_SECOND)
 }
 
 /// Checks for a stall whenever this member leads.
@@ -62,7 +67,7 @@ impl Leadership {
         let members = self.core.raft().metrics().borrow_watched().membership_config.nodes().count() as u64;
         let (all, later) = (self.core.log().bytes_from(index), self.core.log().bytes_from(index + 1));
         let transfer = time_on_link(all.saturating_sub(later), all, members.saturating_sub(1));
-        limits::STALL_TIME + self.peers.liveness().slack() + transfer
+        STALL_TIME + self.peers.liveness().slack() + transfer
     }
 
     /// Returns `None` unless this member leads, and an entry waits for its commit. The peers that answer must be a majority,

@@ -23,6 +23,8 @@ use crate::mvcc::lease::{Granted, Lease, Leases};
 use crate::mvcc::{Area, State};
 use crate::raft::store::LeaseQuestion;
 
+/// Number of keys in an entry of expired leases above which no further lease is added.
+const EXPIRE_KEYS: usize = 10_000;
 /// Timers of deleted leases are removed once there are more timers than twice the leases plus this number.
 const SWEEP_TIMERS: usize = 1_024;
 
@@ -229,8 +231,7 @@ impl LeaseBook {
     pub(in crate::raft) fn due(&mut self, leases: &Leases, now: Instant) -> Vec<(i64, Granted)> {
         let (mut due, mut keys) = (Vec::new(), 0);
         while let Some((deadline, id)) = self.by_time.first_key().copied() {
-            if self.time(deadline) > now || due.len() >= limits::EXPIRE_LEASES || keys >= limits::EXPIRE_KEYS
-            {
+            if self.time(deadline) > now || due.len() >= limits::EXPIRE_LEASES || keys >= EXPIRE_KEYS {
                 break;
             }
             self.by_time.remove(&(deadline, id));
@@ -526,7 +527,7 @@ mod tests {
             let key = format!("k{number}").into();
             Request::anonymous(Command::Put(Put { key, lease: 1, ..Put::default() }))
         };
-        let requests: Vec<_> = (0..limits::EXPIRE_KEYS).map(put).collect();
+        let requests: Vec<_> = (0..EXPIRE_KEYS).map(put).collect();
         world.state.apply_entry(
             &Memory::default(),
             LogPosition { term: 1, index: 99 },

@@ -29,6 +29,10 @@ use crate::raft::lease_timers::lease_queue::{CheckpointRequest, Lead, PendingQue
 use crate::raft::store::LeaseQuestion;
 use crate::supervisor::Task;
 
+/// Number of leases from which on the leader warns. The alert `SetstoneManyLeases` has the same.
+const MANY_LEASES: usize = limits::LEASES / 2;
+/// Minimum time between two such warnings.
+const MANY_LEASES_INTERVAL: Duration = Duration::from_mins(10);
 /// Maximum time to sleep, because a timer may be centuries away.
 const LONGEST_SLEEP: Duration = Duration::from_hours(1);
 /// Delay before the end of a lease is proposed again.
@@ -48,7 +52,7 @@ fn checkpoint_step(led: Duration, interval: Duration) -> Duration {
 
 /// Returns whether to warn about this number of leases, given the time since the last warning.
 fn warns_of(leases: usize, since: Option<Duration>) -> bool {
-    leases >= limits::MANY_LEASES && since.is_none_or(|since| since >= limits::MANY_LEASES_INTERVAL)
+    leases >= MANY_LEASES && since.is_none_or(|since| since >= MANY_LEASES_INTERVAL)
 }
 
 /// A renewal that waits until the checkpoint of its lease is cleared.

@@ -22,6 +22,9 @@ use crate::audit::Audit;
 use crate::limits;
 use crate::supervisor::Task;
 
+/// Maximum number of these that wait at the leader. Those of seven members fit.
+const LEASE_QUESTIONS: usize = 7 * 3 * limits::LEASE_QUESTIONS_OF_TENANT;
+
 /// The leases of a cluster, as one member keeps them.
 pub(crate) struct Leases {
     core: Arc<Core>,
@@ -49,7 +52,7 @@ impl Leases {
         checkpoint_interval: Option<Duration>,
         audit: Option<Audit>,
     ) -> Arc<Self> {
-        let (questions, asked) = mpsc::channel(limits::LEASE_QUESTIONS);
+        let (questions, asked) = mpsc::channel(LEASE_QUESTIONS);
         // One hand-over runs at a time, beside that of a stop.
         let (checkpoints, requests) = mpsc::channel(2);
         let leases = Arc::new(Self {

@@ -9,12 +9,14 @@ use prost::Message;
 use super::{APPLIED_KEY, EngineHistory, Machine, MachineError, Pin, Visit, applied_record};
 use crate::env::steps;
 use crate::error::Error;
-use crate::limits;
 use crate::mvcc::{Digest, DigestReader, LoadError, Reason, State, Verified};
 use crate::proto::log;
 use crate::storage::engine::EngineError;
 use crate::storage::snapshot::{ContentCheck, SnapshotError};
 use crate::storage::{Damage, Engine};
+
+/// Bytes of keys and values after which a step of the verification ends. Writes wait for a step.
+const VERIFY_STEP_BYTES: u64 = 256 << 10;
 
 /// Returns the digest in the item of the applied entry; `None` if a version without digests wrote it.
 fn decode(item: &[u8]) -> Result<Option<Digest>, String> {
@@ -125,7 +127,7 @@ impl Machine {
             if self.is_installing() {
                 return Ok(Verified { bytes: 0, is_complete: false });
             }
-            state.verify_step(&self.history, limits::VERIFY_STEP_BYTES).map_err(|mismatch| damaged(&mismatch))
+            state.verify_step(&self.history, VERIFY_STEP_BYTES).map_err(|mismatch| damaged(&mismatch))
         })
     }
 }

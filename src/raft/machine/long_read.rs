@@ -19,6 +19,9 @@ use crate::limits::{self, Threshold};
 use crate::mvcc::command::{Compare, RangeResult};
 use crate::mvcc::{self, Fill, KeyValue, Scan};
 
+/// Memory that a list counts for while it is sent, in bytes: a piece that is read, one that waits, and what HTTP/2
+/// buffers.
+const LIST_BYTES: usize = 512 << 10;
 /// Size below which a value shares its record with others, in bytes.
 const SMALL_BYTES: usize = limits::RECORD_GATHER_BYTES / 2;
 
@@ -163,7 +166,7 @@ struct Memory {
 impl Memory {
     /// Returns the bytes that it takes to send lists that are not kept, if a piece has up to `largest`.
     fn needed(&self, largest: usize) -> usize {
-        (self.scans + largest).max(limits::LIST_BYTES)
+        (self.scans + largest).max(LIST_BYTES)
     }
 
     /// Adjusts the reservation to the kept pairs. Returns false if there is no memory for more.
@@ -193,7 +196,7 @@ impl Memory {
 
 /// Reserves the memory of one list.
 async fn reserve(share: &Share) -> Result<Charge, Error> {
-    let held = share.read(Read::List, limits::LIST_BYTES).await.ok_or(Error::TooManyRequests)?;
+    let held = share.read(Read::List, LIST_BYTES).await.ok_or(Error::TooManyRequests)?;
     // As JSON or compressed, a list becomes an ordinary answer.
     share.wait_for_memory(Window::Answers).await.then_some(held).ok_or(Error::TooManyRequests)
 }
@@ -211,7 +214,7 @@ pub(super) async fn holds(
         if !pairs.iter().all(|(_, pair)| mvcc::holds_for(compare, pair)) {
             return Ok(false);
         }
-        held.resize(scan.bytes().max(limits::LIST_BYTES));
+        held.resize(scan.bytes().max(LIST_BYTES));
     }
     Ok(scan.head().count > 0 || mvcc::holds_without_keys(compare))
 }

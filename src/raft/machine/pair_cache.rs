@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -25,9 +26,17 @@ use tokio::time::Instant;
 
 use crate::budget::Budget;
 use crate::env::heap;
-use crate::limits::{self, Threshold};
+use crate::limits::Threshold;
 use crate::mvcc::{KeyValue, RecentPairs, Revision, State};
 
+/// The cache of the pairs of ranges takes at most the memory budget divided by this.
+const BUDGET_PER_PAIR_CACHE: usize = 8;
+/// Size that this cache may have however little is live, in bytes. It is what a container of 256 MiB gives it.
+const PAIR_CACHE_LEAST_BYTES: u64 = 8 << 20;
+/// Time without a range after which that cache is removed.
+const PAIR_CACHE_IDLE: Duration = Duration::from_secs(10);
+/// Maximum size of a cached pair, in bytes. A larger one is cheap to read for its size.
+const CACHED_PAIR_BYTES: usize = 16 << 10;
 /// Estimated memory for each pair besides its key and value, in bytes: its place in the cache, and three allocations.
 const PAIR_BYTES: usize = 256;
 /// Size of a usual pair with [`PAIR_BYTES`]. The cache remembers the revisions of evicted pairs in proportion.
@@ -62,13 +71,13 @@ impl Weighter<Key, Arc<Cached>> for Size {
 /// Returns the size of the cache in bytes that holds all live pairs, and half as much for those that are replaced.
 pub(super) fn useful_bytes(state: &State) -> u64 {
     let live = state.live_bytes() + (state.keys() * PAIR_BYTES) as u64;
-    (live + live / 2).max(limits::PAIR_CACHE_LEAST_BYTES)
+    (live + live / 2).max(PAIR_CACHE_LEAST_BYTES)
 }
 
 /// Returns the size of the cache in bytes, as far as it is `useful`.
 fn capacity(budget: &Budget, useful: u64) -> u64 {
     let (budget, used) = (budget.memory_bytes(), budget.used_bytes());
-    let allowed = (budget / limits::BUDGET_PER_PAIR_CACHE).min(budget.saturating_sub(used));
+    let allowed = (budget / BUDGET_PER_PAIR_CACHE).min(budget.saturating_sub(used));
     useful.min(allowed.min(Threshold::PairCacheBytes.get()) as u64)
 }
 
@@ -115,13 +124,13 @@ impl Shared {
     /// Removes the pairs that were not found since the last call. If few stay, the cache is small again.
     fn remove_unused(&self) {
         self.pairs.retain(|_, cached| cached.was_found.swap(false, Ordering::Relaxed));
-        self.may_grow.fetch_and(self.pairs.weight() > limits::PAIR_CACHE_LEAST_BYTES / 2, Ordering::Relaxed);
+        self.may_grow.fetch_and(self.pairs.weight() > PAIR_CACHE_LEAST_BYTES / 2, Ordering::Relaxed);
         self.samples.lock().clear();
     }
 
     fn capacity(&self, budget: &Budget, useful: u64) -> u64 {
         let may_grow = self.may_grow.load(Ordering::Relaxed);
-        capacity(budget, if may_grow { useful } else { limits::PAIR_CACHE_LEAST_BYTES })
+        capacity(budget, if may_grow { useful } else { PAIR_CACHE_LEAST_BYTES })
     }
 }
 
@@ -138,8 +147,7 @@ impl PairCache {
         let cache = cache.get_or_insert_with(|| {
             // The store may grow.
             let pairs = (capacity(budget, u64::MAX) / USUAL_BYTES) as usize;
-            let (bytes, hasher) =
-                (capacity(budget, limits::PAIR_CACHE_LEAST_BYTES), BuildHasherDefault::default());
+            let (bytes, hasher) = (capacity(budget, PAIR_CACHE_LEAST_BYTES), BuildHasherDefault::default());
             let pairs = Cache::with(pairs, bytes, Size, hasher, DefaultLifecycle::default());
             let shared = Shared {
                 pairs,
@@ -165,7 +173,7 @@ impl PairCache {
     /// Removes the cache if it is idle, and otherwise fits it to the budget and the store. Blocks.
     pub(super) fn trim(&self, budget: &Budget, useful: u64, compacted: i64) {
         let mut cache = self.0.lock();
-        let ended = cache.take_if(|cache| cache.last_step.elapsed() >= limits::PAIR_CACHE_IDLE);
+        let ended = cache.take_if(|cache| cache.last_step.elapsed() >= PAIR_CACHE_IDLE);
         let in_use = cache.as_mut().map(|cache| (cache.shared.clone(), cache.compacted.replace(compacted)));
         drop(cache);
         if let Some(ended) = ended {
@@ -189,7 +197,7 @@ impl RecentPairs for CachedPairs {
     }
 
     fn keep(&self, revision: Revision, pair: KeyValue) -> KeyValue {
-        if pair.key.len() + pair.value.len() > limits::CACHED_PAIR_BYTES {
+        if pair.key.len() + pair.value.len() > CACHED_PAIR_BYTES {
             return pair;
         }
         let (pairs, place) = (&self.shared.pairs, (self.content, revision));
@@ -232,7 +240,7 @@ mod tests {
     async fn a_pair_belongs_to_one_revision_of_one_content() {
         let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
         cache.of(0, &budget, u64::MAX).keep(at(5), pair(9));
-        cache.of(0, &budget, u64::MAX).keep(at(6), pair(limits::CACHED_PAIR_BYTES));
+        cache.of(0, &budget, u64::MAX).keep(at(6), pair(CACHED_PAIR_BYTES));
         assert_eq!(cache.of(0, &budget, u64::MAX).get(at(5)), Some(pair(9)));
         for (content, revision) in [(0, at(6)), (0, Revision::new(5, 1)), (1, at(5))] {
             assert_eq!(cache.of(content, &budget, u64::MAX).get(revision), None);
@@ -315,15 +323,15 @@ mod tests {
         let (cache, budget) = (PairCache::default(), Budget::new(BUDGET));
         let bytes = || cache.of(0, &budget, u64::MAX).shared.pairs.weight() as usize;
         (0..20_000).for_each(|main| drop(cache.of(0, &budget, u64::MAX).keep(at(main), pair(1_000))));
-        let most = BUDGET / limits::BUDGET_PER_PAIR_CACHE;
+        let most = BUDGET / BUDGET_PER_PAIR_CACHE;
         assert!((most / 2..=most).contains(&bytes()), "{}", bytes());
 
         let _held = budget.share().charge(Use::Lasting, BUDGET - most / 4);
-        tokio::time::advance(limits::PAIR_CACHE_IDLE / 2).await;
+        tokio::time::advance(PAIR_CACHE_IDLE / 2).await;
         cache.trim(&budget, u64::MAX, 0);
         assert!((1..=most / 4).contains(&bytes()), "{}", bytes());
 
-        tokio::time::advance(limits::PAIR_CACHE_IDLE).await;
+        tokio::time::advance(PAIR_CACHE_IDLE).await;
         cache.trim(&budget, u64::MAX, 0);
         assert!(!cache.exists());
     }

@@ -10,11 +10,14 @@ use super::Machine;
 use super::long_read::{self, LongRead};
 use crate::budget::Share;
 use crate::error::Error;
-use crate::limits::{self, Threshold};
+use crate::limits::Threshold;
 use crate::mvcc::command::{OperationResult, Range, RangeResult, Refusal, Txn, TxnResult};
 use crate::mvcc::{self, HashForm, History, HistoryError, Scan, State, WatchedKeys};
 use crate::raft::machine::operations::Operations;
 use crate::storage::Engine;
+
+/// Number of records that a long range reads before it yields to other tasks.
+const RANGE_STEP_RECORDS: usize = 512;
 
 /// The records that an engine has in memory. Every other read fails, and so does that of a value in several records.
 struct CachedHistory<'a>(&'a dyn Engine);
@@ -226,7 +229,7 @@ impl Machine {
     }
 
     async fn run_plan(&self, mut plan: mvcc::RangePlan) -> Result<RangeResult, Refusal> {
-        while !plan.step(&self.history, limits::RANGE_STEP_RECORDS)? {
+        while !plan.step(&self.history, RANGE_STEP_RECORDS)? {
             tokio::task::yield_now().await;
         }
         Ok(plan.finish())
@@ -270,6 +273,6 @@ impl Machine {
     }
 
     fn hash_step(&self, plan: &mut mvcc::HashPlan) -> Result<bool, Refusal> {
-        self.read_state().hash_step(&self.history, plan, limits::RANGE_STEP_RECORDS)
+        self.read_state().hash_step(&self.history, plan, RANGE_STEP_RECORDS)
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::join_all;
 use openraft::ChangeMembers;
@@ -23,6 +24,9 @@ use crate::raft::types::{EntryPayload, LogId, Membership, PeerNode, TypeConfig, 
 use crate::status::Follower;
 use crate::supervisor::Task;
 
+/// Time for which the leader waits for the whole drain.
+const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(4);
+
 /// What the leader knows about the members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MembersSeen {
@@ -37,7 +41,7 @@ pub struct MembersSeen {
     pub at: Option<LogId>,
     /// Members that have answered within an election time-out, including this one.
     pub answering: BTreeSet<NodeId>,
-    /// Members that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, including this one.
+    /// Members that lack at most [`super::CAUGHT_UP_ENTRIES`] entries, including this one.
     pub caught_up: BTreeSet<NodeId>,
 }
 
@@ -199,7 +203,7 @@ impl Members {
         let running = leaving & &self.members_seen().ok_or(Error::NoLeader)?.answering;
         // No failure prevents the removal.
         let drained = join_all(running.into_iter().map(|id| self.request_drain(id)));
-        tokio::time::timeout(limits::DEPARTURE_TIMEOUT, drained).await.ok();
+        tokio::time::timeout(DEPARTURE_TIMEOUT, drained).await.ok();
         Ok(())
     }
 

@@ -9,7 +9,6 @@ use tonic::{Code, Status};
 use super::boots::WrongMessage;
 use crate::error::Error;
 use crate::identity::NodeId;
-use crate::limits;
 use crate::mvcc::KeyValue;
 use crate::mvcc::alarm::{Alarm, AlarmKind};
 use crate::mvcc::command::{
@@ -19,6 +18,13 @@ use crate::proto::peer;
 use crate::raft::codec::{self, CodecError};
 use crate::raft::entry_times::WriteTimes;
 use crate::raft::types::{self, Entry, LogId, TypeConfig, Vote};
+
+/// Time of a write from which on the leader sends its stages to the follower that forwarded it. Most answers are
+/// faster, and stay small.
+const WRITE_TIMES_SENT_FROM: Duration = Duration::from_millis(10);
+/// Maximum nesting of the answer to a forwarded write. A follower decodes 100 nested messages, two for each transaction,
+/// and a pair in that answer is 7 messages deep without any nested transaction.
+const FORWARDED_ANSWER_NESTING: usize = 46;
 
 /// A peer's answer to one append.
 pub(crate) type Appended = Result<Option<LogId>, AppendError<TypeConfig>>;
@@ -201,7 +207,7 @@ pub(crate) fn proposed_to_wire(proposed: Proposed) -> peer::Reply {
     match proposed {
         // The follower could not decode it, and takes it from its own log.
         Ok(Applied { reply: Ok(Reply { outcome: Outcome::Txn(txn), .. }), .. })
-            if nests_more_than(&txn, limits::FORWARDED_ANSWER_NESTING) =>
+            if nests_more_than(&txn, FORWARDED_ANSWER_NESTING) =>
         {
             proposed_to_wire(Err(Error::OutcomeUnknown(
                 "the answer is nested too deeply to be forwarded".into(),
@@ -264,7 +270,7 @@ pub(crate) fn proposed_from_wire(reply: peer::Reply) -> Result<Option<Applied>, 
 fn times_to_wire(times: WriteTimes) -> Option<peer::WriteTimes> {
     let WriteTimes { queue, disk, quorum, apply } = times;
     let [queue, disk, quorum, apply] = [queue, disk, quorum, apply].map(|time| time.as_micros() as u64);
-    (times.sum() >= limits::WRITE_TIMES_SENT_FROM).then_some(peer::WriteTimes { queue, disk, quorum, apply })
+    (times.sum() >= WRITE_TIMES_SENT_FROM).then_some(peer::WriteTimes { queue, disk, quorum, apply })
 }
 
 fn times_from_wire(times: Option<peer::WriteTimes>) -> WriteTimes {

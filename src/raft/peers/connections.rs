@@ -28,6 +28,9 @@ use crate::raft::messages::wire;
 use crate::raft::store::StoreHash;
 use crate::raft::types::{LogId, Raft, TypeConfig, Vote};
 
+/// Size of that check, in bytes. It fills a jumbo frame.
+const LARGE_REACH_BYTES: usize = 9_000;
+
 /// The connection to a peer that a message takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
@@ -208,7 +211,7 @@ impl PeerChannels {
     /// Whether a large packet reaches a member on the connection of writes, in the time that a write has.
     pub(in crate::raft) async fn reach_with_large(&self, member: NodeId) -> bool {
         // HPACK keeps the size of this letter, and every version ignores the header.
-        static PADDING: [u8; limits::LARGE_REACH_BYTES] = [b'X'; _];
+        static PADDING: [u8; LARGE_REACH_BYTES] = [b'X'; _];
         let Ok((mut client, envelope)) = self.connect(member, Lane::Data) else { return false };
         let mut request = tonic::Request::new(peer::ReachRequest { envelope: Some(envelope) });
         if let Ok(padding) = PADDING.as_slice().try_into() {

@@ -10,10 +10,12 @@ use tonic::transport::Channel;
 use tonic::{Response, Status, Streaming};
 
 use crate::identity::NodeId;
-use crate::limits;
 use crate::proto::confirmations::confirmations_client::ConfirmationsClient;
 use crate::proto::confirmations::{TermRequest, TermResponse};
 use crate::proto::peer::{AppendRequest, AppendResponse, ReadIndexRequest, ReadIndexResponse};
+
+/// Maximum number of idle streams of one kind of question. Up to 17 rounds overlap, and each asks two of five voters.
+const IDLE_DIALOGUES: usize = 64;
 
 type Answered<T> = Result<Response<T>, Status>;
 
@@ -102,7 +104,7 @@ impl<Q: Question> Dialogues<Q> {
     ) -> Result<Q::Answer, Status> {
         let (answer, dialogue) = self.take(peer).ask(channel, question).await?;
         let mut idle = self.0.lock();
-        if idle.len() >= limits::IDLE_DIALOGUES {
+        if idle.len() >= IDLE_DIALOGUES {
             idle.pop_front();
         }
         idle.push_back((peer, dialogue));

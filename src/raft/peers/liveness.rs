@@ -17,6 +17,9 @@ use crate::raft::peers::majority::is_majority;
 use crate::raft::types::{Metrics, Raft};
 use crate::storage::Log;
 
+/// Maximum number of missing entries of a member that counts as caught up. They arrive within one heartbeat.
+const CAUGHT_UP_ENTRIES: u64 = 200;
+
 /// The measurements and timeouts of one member.
 pub(in crate::raft) struct Liveness {
     pub(in crate::raft) mine: NodeId,
@@ -155,9 +158,9 @@ pub(in crate::raft) fn heard_within(metrics: &Metrics, time: Duration) -> impl I
     heard.filter(move |(_, at)| at.as_ref().is_some_and(|at| at.elapsed() < time)).map(|(id, _)| *id)
 }
 
-/// The peers that lack at most [`limits::CAUGHT_UP_ENTRIES`] entries, each with the index of its last entry.
+/// The peers that lack at most `CAUGHT_UP_ENTRIES` entries, each with the index of its last entry.
 pub(in crate::raft) fn caught_up(metrics: &Metrics) -> impl Iterator<Item = (NodeId, u64)> + '_ {
-    let least = metrics.last_log_index.unwrap_or(0).saturating_sub(limits::CAUGHT_UP_ENTRIES);
+    let least = metrics.last_log_index.unwrap_or(0).saturating_sub(CAUGHT_UP_ENTRIES);
     let matched = metrics.replication.iter().flatten();
     let matched = matched.filter_map(|(id, last)| Some((*id, last.as_ref()?.index)));
     matched.filter(move |(_, index)| *index >= least)

@@ -17,6 +17,9 @@ use crate::limits;
 use crate::raft::messages::peer_levels::PeerLevels;
 use crate::raft::migrations::OldWrites;
 
+/// Time for which reads pass over a peer that was late. The heartbeats to a peer that hangs fail soon after.
+const WITNESS_PAUSE: Duration = Duration::from_secs(2);
+
 /// State that the connections to peers ([`super::network`]) share with the rest of consensus.
 #[derive(Clone, Default)]
 pub(crate) struct PeerState {
@@ -177,7 +180,7 @@ impl RoundTrips {
         let distance = |(peer, of): (&NodeId, &Shortest)| Distance {
             peer: *peer,
             round_trip: of.time(),
-            was_late: of.passed_over.is_some_and(|at| at.elapsed() < limits::WITNESS_PAUSE),
+            was_late: of.passed_over.is_some_and(|at| at.elapsed() < WITNESS_PAUSE),
         };
         let mut nearest: Vec<_> = self.0.lock().iter().map(distance).collect();
         nearest.sort_by_key(|to| to.round_trip);

@@ -2,7 +2,7 @@
 //!
 //! While requests are unanswered, another one is taken only if the log has new entries: each answer advances the
 //! commit, so a request that only carries it would soon be outdated. When all are answered, such a request waits up to
-//! [`limits::COMMIT_DELAY`] for the next entries, which carry the commit too. It does not wait if a client of a follower
+//! `COMMIT_DELAY` for the next entries, which carry the commit too. It does not wait if a client of a follower
 //! needs the commit.
 //!
 //! A peer that takes *notices* does not answer such a request, and gets none for a commit that it knows from the answer to
@@ -10,6 +10,7 @@
 
 use std::collections::VecDeque;
 use std::future::pending;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
@@ -21,6 +22,15 @@ use crate::identity::NodeId;
 use crate::limits;
 use crate::raft::messages::wire;
 use crate::raft::types::{EntryPayload, LogId, TypeConfig};
+
+/// Time for which the leader delays a commit notification, so that it can travel with the next entries.
+///
+/// It is longer than a write takes on a good disk, so in a series of writes each one carries the notification
+/// for the previous one. It is short because watchers and serializable reads on followers see a write that
+/// much later.
+const COMMIT_DELAY: Duration = Duration::from_millis(1);
+/// Maximum number of append messages to one peer without an answer. A follower's openraft takes as many at a time.
+const APPENDS_IN_FLIGHT: usize = 64;
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
@@ -87,7 +97,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
     /// Returns the next request, which the caller must send; `None` after the last one. Can be dropped without loss.
     pub(super) async fn next_request(&mut self) -> Option<Outgoing> {
         while let Some(input) = &mut self.input {
-            let is_open = self.sent.len() < limits::APPENDS_IN_FLIGHT
+            let is_open = self.sent.len() < APPENDS_IN_FLIGHT
                 && self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
                     < limits::PEER_STREAM_WINDOW as usize;
             let last = self.sent.back();
@@ -119,7 +129,7 @@ impl<S: Stream<Item = Append> + Unpin> Pipeline<S> {
                 None => self.input = None,
                 Some(request) if request.entries.is_empty() => {
                     let until = self.delayed.as_ref().map(|delayed| delayed.until);
-                    let until = until.unwrap_or_else(|| Instant::now() + limits::COMMIT_DELAY);
+                    let until = until.unwrap_or_else(|| Instant::now() + COMMIT_DELAY);
                     self.delayed = Some(Delayed { request, until });
                 }
                 Some(request) => return Some(self.send(request)),

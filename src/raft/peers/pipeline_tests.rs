@@ -84,7 +84,7 @@ async fn entries_do_not_wait_for_answers() {
 #[tokio::test(start_paused = true)]
 async fn the_number_and_the_size_of_unanswered_requests_are_bounded() {
     let window = limits::PEER_STREAM_WINDOW as usize;
-    for (bytes, most) in [(1, limits::APPENDS_IN_FLIGHT), (window / 4, 4), (2 * window, 1)] {
+    for (bytes, most) in [(1, APPENDS_IN_FLIGHT), (window / 4, 4), (2 * window, 1)] {
         let mut leader = Leader::new();
         (1..=most as u64 + 2).for_each(|index| leader.offer_sized((index..index + 1, 0), bytes));
         assert_eq!(std::iter::from_fn(|| leader.now()).count(), most, "{bytes}");
@@ -140,7 +140,7 @@ async fn a_commit_that_nothing_follows_goes_alone_after_a_moment() {
     leader.offer((5..5, 5));
     assert_eq!(seen(&leader.pipeline.next_request().await.unwrap()), (5..5, 5));
     // Timers go on by whole milliseconds.
-    let delays = limits::COMMIT_DELAY..=limits::COMMIT_DELAY + Duration::from_millis(1);
+    let delays = COMMIT_DELAY..=COMMIT_DELAY + Duration::from_millis(1);
     assert!(delays.contains(&start.elapsed()), "{:?}", start.elapsed());
 }
 

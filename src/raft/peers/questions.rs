@@ -1,6 +1,7 @@
 //! What the duties ask a peer.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::Peers;
 use super::connections::with_deadline;
@@ -13,6 +14,9 @@ use crate::proto::digests::{DigestAt, RecentRequest};
 use crate::proto::disks::disks_client::DisksClient;
 use crate::proto::disks::{Timers, TimersRequest};
 use crate::raft::store::StoreHash;
+
+/// Time that a member has to send its digests. It answers from memory.
+const DIGESTS_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Peers {
     /// Returns the time of day of another member, in milliseconds since the Unix epoch; `None` if it does not tell.
@@ -35,8 +39,8 @@ impl Peers {
         let peers = self.channels();
         let (channel, envelope) = peers.channel(member)?;
         let mut client = DigestsClient::new(channel).max_decoding_message_size(limits::DIGESTS_MESSAGE_BYTES);
-        let request = with_deadline(RecentRequest { envelope: Some(envelope) }, limits::DIGESTS_TIMEOUT);
-        let answer = tokio::time::timeout(limits::DIGESTS_TIMEOUT, client.recent(request)).await;
+        let request = with_deadline(RecentRequest { envelope: Some(envelope) }, DIGESTS_TIMEOUT);
+        let answer = tokio::time::timeout(DIGESTS_TIMEOUT, client.recent(request)).await;
         let answer =
             answer.map_err(|_| Error::NotServing(format!("{member} did not send its digests in time")))?;
         let answer = answer.map_err(|status| {

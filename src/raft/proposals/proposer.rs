@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -32,6 +33,8 @@ use crate::raft::space::free_space::FreeSpace;
 use crate::raft::space::room::Growth;
 use crate::raft::types::{Callback, ClientWriteResult, Raft};
 
+/// Interval at which a leader checks whether an overdue sync has ended. It adds at most a twentieth to that sync.
+const OVERDUE_SYNC_INTERVAL: Duration = Duration::from_millis(5);
 /// Length of the queue for alarms. Each member raises one at a time.
 const ALARMS_WAITING: usize = 64;
 
@@ -293,7 +296,7 @@ async fn wait_for_turn(pace: &Pace, round_trips: &RoundTrips, liveness: &Livenes
     pace.wait(round_trips.to_majority()).await;
     while is_overdue(&liveness.log.disk_times()) {
         // Polls, because the log announces only the syncs of entries.
-        tokio::time::sleep(limits::OVERDUE_SYNC_INTERVAL).await;
+        tokio::time::sleep(OVERDUE_SYNC_INTERVAL).await;
     }
 }
 

@@ -1,5 +1,7 @@
 //! Heartbeats, read indexes and terms: their answers, and the gRPC service `Confirmations`, which takes them on streams.
 
+use std::time::Duration;
+
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _};
 use openraft::raft::{AppendEntriesRequest, AppendError};
@@ -19,6 +21,9 @@ use crate::raft::member::Consensus;
 use crate::raft::messages::wire::{self, Appended};
 use crate::raft::types::{self, TypeConfig};
 
+/// Time for which the answer to a heartbeat waits for the follower's disk. A good disk needs far less.
+const HEARTBEAT_FLUSH_WAIT: Duration = Duration::from_millis(50);
+
 /// Hands a heartbeat to openraft, which takes no message while it saves a vote or cuts the log. A read needs up to eight
 /// heartbeats in a row, so a slow disk is not awaited. One that hangs is, so that the leader learns of it.
 ///
@@ -34,7 +39,7 @@ async fn take_heartbeat(
         request.entries.is_empty(),
     );
     let mut answer = std::pin::pin!(consensus.core.raft().append_entries(request));
-    let answer = match tokio::time::timeout(limits::HEARTBEAT_FLUSH_WAIT, &mut answer).await {
+    let answer = match tokio::time::timeout(HEARTBEAT_FLUSH_WAIT, &mut answer).await {
         Ok(answer) => answer,
         Err(_) if is_empty && log.vote() == Some(vote) && !log.disk_times().pending.is_zero() => Ok(Ok(prev)),
         Err(_) => answer.await,

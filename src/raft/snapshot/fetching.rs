@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::{Stream, StreamExt};
 use parking_lot::Mutex;
@@ -24,6 +25,10 @@ use crate::proto::peer::{Envelope, SnapshotChunk};
 use crate::proto::repairs::repairs_client::RepairsClient;
 use crate::proto::repairs::{FetchStateRequest, StateOffer};
 use crate::storage::snapshot::Arrival;
+
+/// Time for which a damaged member asks the same member for the rest of a snapshot, without getting any. It covers a new
+/// connection. After that, starting over with another member is better.
+const REPAIR_RESUME: Duration = Duration::from_secs(10);
 
 /// The bytes of a snapshot, as the answer to a call.
 pub(in crate::raft) type Chunks = Pin<Box<dyn Stream<Item = Result<SnapshotChunk, Status>> + Send>>;
@@ -107,8 +112,7 @@ pub(in crate::raft) async fn fetch(
         if offset > reached {
             (reached, progressed) = (offset, Instant::now());
         }
-        if let Some(failure) = failure.filter(|_| offset == 0 || progressed.elapsed() > limits::REPAIR_RESUME)
-        {
+        if let Some(failure) = failure.filter(|_| offset == 0 || progressed.elapsed() > REPAIR_RESUME) {
             return Err(failure);
         }
         let request =

@@ -17,6 +17,9 @@ use crate::limits;
 use crate::raft::peers::liveness::Liveness;
 use crate::storage::Reserve;
 
+/// Time for which a restore waits for room on the volume. It covers some checks, and the removal of a backup's copy.
+const RESTORE_ROOM_PATIENCE: Duration = Duration::from_secs(3);
+
 /// The free space of a member.
 #[derive(Debug)]
 pub(crate) struct FreeSpace {
@@ -112,7 +115,7 @@ impl FreeSpace {
     /// counted a copy that is being removed.
     pub(in crate::raft) async fn check_restore(&self, bytes: u64) -> Result<(), Error> {
         let fits = self.wait_for(|plan| plan.shortage.is_none() && bytes <= plan.restorable);
-        let fits = timeout(limits::RESTORE_ROOM_PATIENCE, fits).await;
+        let fits = timeout(RESTORE_ROOM_PATIENCE, fits).await;
         fits.map(drop).map_err(|_| no_room_to_restore(self.plan().restorable))
     }
 

@@ -17,6 +17,16 @@ use crate::limits::{self, Threshold};
 use crate::raft::peers::majority::is_majority;
 use crate::storage::engine::RoundCost;
 
+/// Distance to the reserve below which the free space is checked more often, in bytes. A fast disk does not
+/// write this much within `limits::DISK_LOOK_INTERVAL`.
+const DISK_NEAR_BYTES: u64 = 2 << 30;
+/// Free inodes below which a member is short. A round makes a few files and directories, and tmpfs takes an inode for
+/// each link of a snapshot, of which a store at the default quota has about 32.
+const DISK_INODES: u64 = 64;
+/// Bytes of pages that the engine may write anew for the steps of compaction that it has buffered: a page for each of the
+/// 8,000 deletions in a batch and an eighth.
+const BUFFERED_REWRITE_BYTES: u64 = 36 << 20;
+
 /// The settings that concern the volume.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::raft) struct Settings {
@@ -169,7 +179,7 @@ pub(in crate::raft) fn plan(settings: Settings, usage: &Usage, before: &Plan, no
         !was_short && (floor..least).contains(&free) && !has_lacked_for(limits::DISK_SHORT_PATIENCE);
     let shortage = [
         (free < least && !is_in_doubt, Shortage::Bytes),
-        (free_inodes < enough(limits::DISK_INODES), Shortage::Inodes),
+        (free_inodes < enough(DISK_INODES), Shortage::Inodes),
         (usage.has_refused_snapshot, Shortage::Snapshot),
         (usage.is_drawn, Shortage::Bytes),
     ];
@@ -199,7 +209,7 @@ pub(in crate::raft) fn plan(settings: Settings, usage: &Usage, before: &Plan, no
     Plan {
         shortage,
         watched: (free < u64::MAX).then_some((free, least)),
-        is_near: usage.is_drawn || free < needed.saturating_add(limits::DISK_NEAR_BYTES),
+        is_near: usage.is_drawn || free < needed.saturating_add(DISK_NEAR_BYTES),
         proposed: usage.proposed,
         write_limit: if is_in_doubt && shortage.is_none() {
             before.write_limit
@@ -222,7 +232,7 @@ pub(in crate::raft) fn plan(settings: Settings, usage: &Usage, before: &Plan, no
             (is_tight && !is_in_doubt).then_some(gentle)
         },
         step_for_compaction: firm_step(usage, segment, true),
-        rounds_below: round + segment + usage.store.min(limits::BUFFERED_REWRITE_BYTES),
+        rounds_below: round + segment + usage.store.min(BUFFERED_REWRITE_BYTES),
         lacking_since,
         last_restore,
     }

@@ -44,8 +44,8 @@ fn a_shortage_names_what_is_lacking() {
         (Usage { reclaimable: 5_000, ..usage(99) }, Some(Shortage::Bytes)),
         (Usage { is_drawn: true, ..usage(5_000) }, Some(Shortage::Bytes)),
         (Usage { has_refused_snapshot: true, ..usage(5_000) }, Some(Shortage::Snapshot)),
-        (inodes(5_000, limits::DISK_INODES), None),
-        (inodes(5_000, limits::DISK_INODES - 1), Some(Shortage::Inodes)),
+        (inodes(5_000, DISK_INODES), None),
+        (inodes(5_000, DISK_INODES - 1), Some(Shortage::Inodes)),
         // A file that cannot be created draws the reserve.
         (Usage { is_drawn: true, ..inodes(5_000, 0) }, Some(Shortage::Inodes)),
         // XFS makes its inodes of free blocks.

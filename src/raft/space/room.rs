@@ -6,15 +6,20 @@
 //! the size a few times a second at most. What the history has grown since then is added to it, and
 //! [`Headroom`] counts the writes that have no answer yet.
 
+use std::time::Duration;
+
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::headroom::Headroom;
 use crate::backups;
 use crate::error::Error;
-use crate::limits;
 use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::Command;
+
+/// Maximum age of the store size that is compared with the quota. Determining the size costs a few system
+/// calls.
+const QUOTA_SIZE_AGE: Duration = Duration::from_millis(250);
 
 /// The room of a member's store below its quota.
 #[derive(Debug)]
@@ -51,7 +56,7 @@ impl Room {
     pub(in crate::raft) fn used(&self, history: u64, size: impl FnOnce() -> u64) -> u64 {
         let mut known = self.size.lock();
         let known = match *known {
-            Some(known) if known.at.elapsed() < limits::QUOTA_SIZE_AGE => known,
+            Some(known) if known.at.elapsed() < QUOTA_SIZE_AGE => known,
             _ => *known.insert(KnownSize { store: size(), at: Instant::now(), history }),
         };
         known.store.saturating_add(history.saturating_sub(known.history))
@@ -103,7 +108,7 @@ mod tests {
         assert_eq!(room.used(100, || 300), 300);
         assert_eq!(room.used(700, || 0), 900, "also what other members have admitted");
         assert_eq!(room.used(50, || 0), 300, "a compaction makes no file smaller at once");
-        tokio::time::advance(limits::QUOTA_SIZE_AGE).await;
+        tokio::time::advance(QUOTA_SIZE_AGE).await;
         assert_eq!(room.used(700, || 800), 800);
         room.forget_size();
         assert_eq!(room.used(700, || 750), 750);

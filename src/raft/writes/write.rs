@@ -41,6 +41,9 @@ use crate::raft::quota::Fit;
 use crate::raft::space::room::Growth;
 use crate::raft::store::partial::{Lists, Written, unanswered};
 
+/// Cost of each key that a write deletes or compares, in bytes. Applying it takes as long as writing this much.
+const WRITE_COST_OF_KEY_BYTES: usize = 256;
+
 /// An applied request, and the pairs that its reply lacks.
 type Sent = (Applied, Option<Box<LongRead>>);
 
@@ -170,8 +173,7 @@ impl Writes {
         let (growth, keys) =
             (self.check_command(&request.command)?, self.keys_visited(&request.command).await);
         let request = Outbound::new(request);
-        let (_turn, deadline) =
-            self.turn(share, request.raw_bytes + keys * limits::WRITE_COST_OF_KEY_BYTES).await?;
+        let (_turn, deadline) = self.turn(share, request.raw_bytes + keys * WRITE_COST_OF_KEY_BYTES).await?;
         self.send(caller, request, growth, deadline).await
     }
 

@@ -8,6 +8,7 @@
 //! stores. The next cut-over tells by the pulse whether the first one runs or was killed.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -17,6 +18,10 @@ use crate::limits;
 use crate::standby::sides::errors::may_pass;
 use crate::standby::sides::source_cluster::SourceCluster;
 
+/// Interval at which a cut-over that blocks the etcd shows that it runs.
+const MIGRATE_PULSE: Duration = Duration::from_secs(1);
+/// Time without a pulse after which a cut-over counts as killed.
+const MIGRATE_PULSE_LOST: Duration = Duration::from_secs(5);
 /// The highest bits of every number of a cut-over. The ids of members are hashes, and have them by chance only.
 const MARK: u64 = 0x5e75_7000_0000_0000;
 const MARK_BITS: u64 = 0xffff_ff00_0000_0000;
@@ -37,9 +42,9 @@ impl Block {
     /// Checks that the etcd is not corrupt, and that no other cut-over runs. Changes nothing.
     pub(super) async fn prepare(old: &SourceCluster) -> Result<Self, Error> {
         let abandoned = alarms(old).await?;
-        let until = Instant::now() + limits::MIGRATE_PULSE_LOST;
+        let until = Instant::now() + MIGRATE_PULSE_LOST;
         while !abandoned.is_empty() && Instant::now() < until {
-            sleep(limits::MIGRATE_PULSE / LOOKS).await;
+            sleep(MIGRATE_PULSE / LOOKS).await;
             if alarms(old).await? != abandoned {
                 return Err(another());
             }
@@ -66,13 +71,13 @@ impl Block {
     /// Checks that no other cut-over has begun since [`Self::prepare`]. Of several that see each other, the one with the
     /// lowest number waits for the others to end.
     pub(super) async fn check_alone(&self) -> Result<(), Error> {
-        let until = Instant::now() + limits::MIGRATE_PULSE_LOST;
+        let until = Instant::now() + MIGRATE_PULSE_LOST;
         loop {
             let all = alarms(&self.old).await?;
             match all.difference(&self.abandoned).find(|id| *id & !PULSE != self.id) {
                 None => return Ok(()),
                 Some(rival) if *rival < self.id || Instant::now() >= until => return Err(another()),
-                Some(_) => sleep(limits::MIGRATE_PULSE / LOOKS).await,
+                Some(_) => sleep(MIGRATE_PULSE / LOOKS).await,
             }
         }
     }
@@ -91,7 +96,7 @@ impl Block {
         let pulse = async {
             let mut is_raised = false;
             // A call is never dropped, because the etcd could apply it after the alarms were cleared.
-            while timeout(limits::MIGRATE_PULSE, ended.cancelled()).await.is_err() {
+            while timeout(MIGRATE_PULSE, ended.cancelled()).await.is_err() {
                 is_raised = !is_raised;
                 // A missed pulse is safe: another cut-over would raise its own alarm.
                 let _ = self.old.set_corrupt(self.id | PULSE, is_raised).await;
@@ -114,7 +119,7 @@ impl Block {
                         return Err(error);
                     }
                     last = error;
-                    sleep(limits::MIGRATE_PULSE / LOOKS).await;
+                    sleep(MIGRATE_PULSE / LOOKS).await;
                 }
             }
             Ok(())

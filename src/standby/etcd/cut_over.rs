@@ -17,6 +17,15 @@ use crate::limits::{self, MIGRATE_PATIENCE};
 use crate::standby::sides::descent;
 use crate::standby::sides::errors::{Failure, Interrupt, PAUSE, cannot};
 
+/// Number of comparisons that must find different stores before another snapshot is loaded. While a store removes
+/// compacted changes, its hash may differ.
+const MIGRATE_COMPARISONS: u32 = 5;
+/// Number of snapshots that a cut-over loads because the stores differ, or users have changed at the last moment.
+const MIGRATE_RELOADS: u32 = 2;
+/// Time for which the revision of the etcd must stay before the cluster is opened. Otherwise a cut-over could fit
+/// between two writes of a client that still runs.
+const MIGRATE_QUIET: Duration = Duration::from_secs(1);
+
 /// What the operator has asked for.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CutOver {
@@ -83,7 +92,7 @@ impl CutOver {
     /// Cuts over. `interrupt` ends that early, and returns the reason.
     pub async fn run(self, mover: &mut Mover, mut interrupt: Interrupt) -> Result<Moved, Failure> {
         let mut load = None;
-        for _ in 0..=limits::MIGRATE_RELOADS {
+        for _ in 0..=MIGRATE_RELOADS {
             let (block, end) = tokio::select! {
                 biased;
                 reason = &mut interrupt => return Err(reason),
@@ -268,7 +277,7 @@ const UNBLOCK: &str = "If no cut-over runs and `setstone status` shows that the 
 async fn equalize(mover: &mut Mover, differences: &mut u32) -> Result<End, Error> {
     loop {
         let (_, newest) = mover.old.newest().await?;
-        let quiet = Instant::now() + limits::MIGRATE_QUIET;
+        let quiet = Instant::now() + MIGRATE_QUIET;
         if let end @ (End::Opened(_) | End::Load(_)) = mover.follow(Some(newest)).await? {
             return Ok(end);
         }
@@ -313,6 +322,5 @@ async fn compare_after_gap(mover: &mut Mover) -> Result<Hashes, Error> {
 /// Counts a comparison that found different stores. Returns the end if there were too many.
 fn count_difference(count: &mut u32, revision: i64) -> Option<End> {
     *count += 1;
-    (*count >= limits::MIGRATE_COMPARISONS)
-        .then(|| End::Load(format!("the stores differ at revision {revision}")))
+    (*count >= MIGRATE_COMPARISONS).then(|| End::Load(format!("the stores differ at revision {revision}")))
 }

@@ -30,6 +30,9 @@ use crate::standby::sides::samples::Samples;
 use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 
+/// Time for which a watch may be silent although the etcd is ahead. Its member may lag behind, or hang. The time doubles
+/// for the next watch, because etcd may need long to read its history.
+const MIGRATE_SILENCE: Duration = Duration::from_secs(5);
 /// Interval at which leases, users, prefix limits and the compacted revision are compared.
 const COMPARE: Duration = Duration::from_secs(30);
 /// Number of events that are repeated together at most, unless a single message has more.
@@ -92,7 +95,7 @@ impl Mover {
             revision: 0,
             cluster: ClusterId::default(),
             leases,
-            silence: limits::MIGRATE_SILENCE,
+            silence: MIGRATE_SILENCE,
         })
     }
 
@@ -291,7 +294,7 @@ impl Mover {
                 }
                 found = watcher.next() => match found.transpose()? {
                     Some(Watched::Events(events)) => {
-                        (self.silence, silent_since) = (limits::MIGRATE_SILENCE, None);
+                        (self.silence, silent_since) = (MIGRATE_SILENCE, None);
                         let events = more(events, &mut watcher);
                         check_unbroken(&watcher)?;
                         revision = events.last().map_or(revision, |event| event.kv.mod_revision);

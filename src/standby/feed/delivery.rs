@@ -26,6 +26,9 @@ use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 use crate::standby::sides::{load, roles, verdict};
 
+/// The same while a snapshot is loaded. One piece may wait 20 s for room.
+const STANDBY_TAKE_OVER_LOAD: Duration = Duration::from_secs(30);
+
 /// Follows until the cluster is a primary, and returns its state then. Outlives errors that may pass, until they have
 /// lasted for the time `patience`.
 pub(crate) async fn run(
@@ -124,7 +127,7 @@ impl Delivery<'_> {
     /// Returns whether another copier works, after a wait if that is possible.
     async fn is_fed_by_another(&mut self, ours: &RoleState) -> Result<bool, Error> {
         let patience = match ours.loading {
-            Some(_) => limits::STANDBY_TAKE_OVER_LOAD,
+            Some(_) => STANDBY_TAKE_OVER_LOAD,
             None if ours.was_fed() && self.cursor != Some(ours.cursor) => limits::STANDBY_TAKE_OVER,
             None => Duration::ZERO,
         };

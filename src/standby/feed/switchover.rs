@@ -21,6 +21,9 @@ use crate::standby::sides::source_cluster::SourceCluster;
 use crate::standby::sides::target::Target;
 use crate::standby::sides::{roles, verdict};
 
+/// Interval at which a promotion asks whether the standby has the last change. It adds to the pause of writes.
+const STANDBY_POLL: Duration = Duration::from_millis(20);
+
 /// One run of the command.
 pub(crate) struct Switchover<'a> {
     source: &'a SourceCluster,
@@ -192,7 +195,7 @@ impl<'a> Switchover<'a> {
         }
         verdict::check_promotion(&ours, &theirs)?;
         while ours.handover != Some(theirs.turn) {
-            sleep(limits::STANDBY_POLL).await;
+            sleep(STANDBY_POLL).await;
             ours = self.to.role().await?;
             expect(theirs.is_demoted_for(ours.cluster) && ours.follows == theirs.cluster)?;
         }

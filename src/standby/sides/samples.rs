@@ -2,8 +2,10 @@
 
 use std::collections::VecDeque;
 
-use crate::limits;
 use crate::mvcc::conditions::{Contact, Standby};
+
+/// Number of looks at the source that a standby remembers while it catches up: those of an hour.
+const STANDBY_SAMPLES: usize = 3_600;
 
 /// Positions of the source, which are revisions or log indexes. Each has a time before it was read, in seconds since 1970.
 #[derive(Debug, Default)]
@@ -19,7 +21,7 @@ impl Samples {
     pub fn add(&mut self, time: i64, revision: i64) {
         self.newest = (time, revision);
         // With a missing sample, the lag only seems larger.
-        self.ahead.truncate(limits::STANDBY_SAMPLES - 1);
+        self.ahead.truncate(STANDBY_SAMPLES - 1);
         self.ahead.push_back(self.newest);
     }
 

@@ -9,6 +9,10 @@ use super::format::{self, ELEMENT, KEY_BYTES, META_PAGES, Meta, PAGE_HEADER, Pag
 use crate::env::files::File;
 use crate::limits;
 
+/// Maximum number of buckets in a database of etcd that is read. etcd has ten. Each is read once, so this limits
+/// the work that a file can cause.
+const BACKUP_BUCKETS: usize = 64;
+
 type Result<T> = std::result::Result<T, BackupError>;
 
 /// Binary logarithms of the page sizes that are looked for. bbolt uses that of the operating system.
@@ -63,8 +67,8 @@ impl Database {
             if flags != format::BUCKET {
                 return Err(damaged("a pair stands outside of the buckets"));
             }
-            if buckets.len() == limits::BACKUP_BUCKETS {
-                return Err(damaged(format!("it has more than {} buckets", limits::BACKUP_BUCKETS)));
+            if buckets.len() == BACKUP_BUCKETS {
+                return Err(damaged(format!("it has more than {BACKUP_BUCKETS} buckets")));
             }
             let (page, inline) = format::bucket(&value).ok_or_else(|| damaged("a bucket has no root"))?;
             let root = if page == 0 { Bucket::Inline(value.slice_ref(inline)) } else { Bucket::Page(page) };

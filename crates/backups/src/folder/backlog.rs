@@ -15,6 +15,13 @@ use crate::mvcc::State;
 use crate::proto::changes::{Moment, Rest};
 use crate::proto::content::Lease;
 
+/// Maximum time between two looks at the store, for which the changes between them still have a known time.
+const LOOK_LATE: Duration = Duration::from_secs(3);
+/// Time for which a follower remembers its looks while uploads work. A failure becomes an event sooner.
+const LOOKS_KEPT: Duration = Duration::from_secs(30);
+/// Memory for the looks that wait for their upload, in bytes: a day and a half of an outage. Later changes have no known
+/// time.
+const LOOKS_BYTES: usize = 32 << 20;
 /// Time to live in seconds of a lease that began and ended between two looks.
 const UNSEEN_TTL: i64 = 1;
 /// Memory for a lease that has ended, in bytes.
@@ -87,7 +94,7 @@ pub struct Backlog {
 impl Backlog {
     /// Looks at the state, unless the backlog is full.
     pub fn look(&mut self, state: &State, at: Instant, millis: u64) {
-        if self.bytes >= limits::LOOKS_BYTES {
+        if self.bytes >= LOOKS_BYTES {
             return;
         }
         let follows = state.following().map_or(0, |source| source.cluster);
@@ -111,7 +118,7 @@ impl Backlog {
         let has_changed = (last.content, last.follows, last.revision)
             != (observed.content, observed.follows, observed.revision)
             || rest != Rest::default();
-        let is_late = has_changed && (passed > limits::LOOK_LATE || last.content != observed.content);
+        let is_late = has_changed && (passed > LOOK_LATE || last.content != observed.content);
         if (has_jumped || is_late) && self.is_quiet && !self.has_jumped {
             // The time up to the last look stays reachable.
             self.push(last, Some((last.millis, last.revision)), observed.at, Rest::default());
@@ -145,7 +152,7 @@ impl Backlog {
 
     /// Forgets the looks that another member has uploaded by now.
     pub fn forget_old(&mut self, now: Instant) {
-        self.forget_while(|look| now - look.observed.at > limits::LOOKS_KEPT);
+        self.forget_while(|look| now - look.observed.at > LOOKS_KEPT);
     }
 
     /// Forgets the looks of a batch that was uploaded.

@@ -22,6 +22,10 @@ use crate::limits;
 use crate::place::name::Name;
 use crate::place::{Fetched, Place, PlaceError, Places, Portion, ReadError, Remedy, Scratch, Spool};
 
+/// A copy of all changes after a backup may take the free space divided by this. On a volume of the recommended size,
+/// that leaves one and a half times the store.
+const FREE_PER_COPIED_CHANGES: u64 = 4;
+
 /// Why there is no saved state.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
@@ -177,7 +181,7 @@ impl Folder {
     /// for the last change of each key.
     async fn later(&self, choice: &Choice, spool: &Spool) -> Result<Later, PlaceError> {
         let mut file = self.places.scratch(spool).await?;
-        let most = file.free / limits::FREE_PER_COPIED_CHANGES;
+        let most = file.free / FREE_PER_COPIED_CHANGES;
         let (sum, mut portions, last) = self.copy_all(choice, &file, most).await?;
         if file.length() > most {
             file = self.places.scratch(spool).await?;

@@ -7,15 +7,19 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
+use std::time::Duration;
 
 use super::at::Only;
 use super::catalog::Catalog;
 use super::names::{Chain, Part, time};
 use super::notes::{Branch, Heir, Note, Point};
 use crate::identity::ClusterId;
-use crate::limits;
 use crate::mvcc::Revision;
 use crate::mvcc::timeline::GENERATION;
+
+/// Difference between the clocks of two clusters, up to which one still counts as the successor of the other. Only the
+/// descents of version 0.2 need it, because they name no revision.
+const CLOCK_SKEW: Duration = Duration::from_mins(1);
 
 /// A branch in its tree.
 #[derive(Clone, Copy, Debug, Default)]
@@ -144,7 +148,7 @@ impl<'a> Lineage<'a> {
         for descent in &self.catalog.descents {
             let is_noted =
                 |heir: &Heir| (heir.cluster, heir.of.branch.cluster) == (descent.cluster, descent.parent);
-            let latest = descent.millis.saturating_add(limits::CLOCK_SKEW.as_millis() as u64);
+            let latest = descent.millis.saturating_add(CLOCK_SKEW.as_millis() as u64);
             let went_on =
                 |(point, millis): (Point, u64)| point.branch.cluster == descent.parent && millis > latest;
             if !self.heirs.iter().any(is_noted) && !self.catalog.uploads().any(went_on) {

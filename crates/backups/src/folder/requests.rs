@@ -16,13 +16,16 @@ use super::notes::{self, Note};
 use crate::limits;
 use crate::place::{ByteStream, Chunks, Listing, Place, PlaceError, Places, ReadError, Remedy};
 
+/// Maximum number of such equal requests that run at the same time.
+const FOLDER_ATTEMPTS: usize = 3;
+
 /// Makes a request that may be repeated. If it gets no answer within `patience`, an equal one runs beside it, and the
 /// first answer counts. The first request goes on, because it may be slow and not lost.
 pub(super) async fn hedged<T, F: Future<Output = T>>(mut patience: Duration, request: impl Fn() -> F) -> T {
     let mut running = FuturesUnordered::new();
     loop {
         running.push(request());
-        let may_repeat = running.len() < limits::FOLDER_ATTEMPTS;
+        let may_repeat = running.len() < FOLDER_ATTEMPTS;
         tokio::select! {
             Some(answer) = running.next() => return answer,
             () = tokio::time::sleep(patience), if may_repeat => patience *= 2,

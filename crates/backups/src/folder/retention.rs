@@ -11,8 +11,11 @@ use super::history::{FullBackup, History};
 use super::lineage::Lineage;
 use super::names::Part;
 use super::notes::{Branch, Note};
-use crate::limits;
 use crate::place::name::Name;
+
+/// Number of a cluster's newest timelines whose records stay although no backup needs them. They show where a copy of
+/// old volumes has forked, and fill half a page of a list.
+const TIMELINES_KEPT: usize = 500;
 
 /// Which backups stay: those that either rule keeps.
 #[derive(Clone, Copy, Debug)]
@@ -146,7 +149,7 @@ pub fn old_notes(catalog: &Catalog, own: Branch) -> Result<Vec<Note>, Undecided>
         .filter(|branch| branch.cluster == own.cluster && history.timelines.contains_key(&branch.timeline))
         .min();
     let timelines =
-        history.timelines.keys().rev().skip(limits::TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
+        history.timelines.keys().rev().skip(TIMELINES_KEPT).map(|id| Branch { timeline: *id, ..own });
     let timelines =
         timelines.filter(|branch| Some(*branch) < used).filter_map(|branch| catalog.timelines.get(&branch));
     let role = catalog.role_of(own.cluster);

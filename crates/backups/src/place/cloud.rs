@@ -19,6 +19,9 @@ use super::cloud_settings::Cloud;
 use super::{ByteStream, Found, Listing, Place, PlaceError, Remedy, cloud_http, web};
 use crate::limits;
 
+/// Maximum number of parts of an expected backup. Amazon S3 takes 10,000; the rest is for a store that is larger
+/// than expected.
+const BACKUP_PARTS: u64 = 5_000;
 /// What follows the name of an object to tell it from a folder of the same name.
 const OBJECT_SUFFIX: &str = "#object";
 
@@ -368,7 +371,7 @@ impl Download {
 
 /// Returns the size of the parts of an object of about `bytes` bytes.
 fn part_bytes(bytes: u64) -> usize {
-    usize::try_from(bytes / limits::BACKUP_PARTS).unwrap_or(usize::MAX).max(limits::BACKUP_PART_BYTES)
+    usize::try_from(bytes / BACKUP_PARTS).unwrap_or(usize::MAX).max(limits::BACKUP_PART_BYTES)
 }
 
 async fn begin(

@@ -17,6 +17,12 @@ use super::web;
 use crate::limits;
 use setstone_client::internal::tls::CaBundle;
 
+/// Lowest speed of one upload, in bytes per second. A part and three attempts for a piece may share a link, which then
+/// needs 0.5 Mbit/s.
+const BACKUP_REQUEST_SLOWEST: usize = 16 << 10;
+/// Maximum number of times that a part is signed and sent, each with those repetitions. Its failure costs the whole backup.
+const BACKUP_PART_ATTEMPTS: usize = 3;
+
 /// Marks a request whose answer is read as a stream. `object_store` holds all other answers in memory.
 #[derive(Clone, Debug)]
 struct Streamed;
@@ -52,7 +58,7 @@ fn repeats_part(failure: RetryFailure, attempts: usize, elapsed: Duration) -> bo
         RetryFailure::Status(status) => web::may_pass(status),
         _ => true,
     };
-    may_pass && attempts < limits::BACKUP_PART_ATTEMPTS
+    may_pass && attempts < BACKUP_PART_ATTEMPTS
 }
 
 /// Creates a client that limits the size and the time of answers, and refuses what only looks like the list of a folder.
@@ -64,7 +70,7 @@ pub(super) fn client(allows_http: bool, bundle: &CaBundle) -> Result<HttpClient,
 /// Returns the time within which the answer to a request of `bytes` bytes must begin. The progress of sending would say
 /// little, because the kernel and proxies buffer megabytes. TCP's own timeouts notice a dead link sooner.
 fn patience(bytes: usize) -> Duration {
-    limits::BACKUP_SILENCE + Duration::from_secs((bytes / limits::BACKUP_REQUEST_SLOWEST) as u64)
+    limits::BACKUP_SILENCE + Duration::from_secs((bytes / BACKUP_REQUEST_SLOWEST) as u64)
 }
 
 async fn within<T>(time: Duration, answer: impl Future<Output = T>) -> Result<T, HttpError> {

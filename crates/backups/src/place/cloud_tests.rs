@@ -58,7 +58,7 @@ async fn an_object_appears_when_its_last_part_has_come() {
 #[test]
 fn a_large_backup_has_larger_parts_not_more() {
     assert_eq!(part_bytes(0), limits::BACKUP_PART_BYTES);
-    assert!((1_u64 << 40).div_ceil(part_bytes(1 << 40) as u64) <= limits::BACKUP_PARTS + 1);
+    assert!((1_u64 << 40).div_ceil(part_bytes(1 << 40) as u64) <= BACKUP_PARTS + 1);
 }
 
 /// The server has neither `HEAD` nor `DeleteObjects`, and short pages.

@@ -11,8 +11,14 @@ use super::PlaceError;
 use super::fetched::read_only;
 use super::scratch::{Portion, Scratch};
 use crate::env::files::File;
-use crate::limits;
 
+/// Minimum size of a block in the compressed copy of a backup, in bytes. Reading a page decompresses its whole block,
+/// and each block takes 24 bytes of memory.
+const COPY_BLOCK_BYTES: usize = 32 << 10;
+/// Maximum size of such a block, in bytes. It holds a value of etcd's maximum size.
+const COPY_BLOCK_MOST_BYTES: usize = 2 << 20;
+/// Number of such blocks that stay decompressed: for the digest, and for the leaves and branches of the content.
+const COPY_CACHED_BLOCKS: usize = 8;
 /// The usual sizes of bbolt's pages, in bytes.
 const PAGE_SIZES: [u64; 3] = [4 << 10, 16 << 10, 64 << 10];
 
@@ -21,13 +27,13 @@ const PAGE_SIZES: [u64; 3] = [4 << 10, 16 << 10, 64 << 10];
 /// A block ends where a page of bbolt begins with its own number. So no value is divided, and each one shrinks as far as
 /// in the store. Yet blocks are short, as they must be for the files of etcd, whose pages are in no order.
 fn block_length(bytes: &[u8], offset: u64) -> usize {
-    let most = bytes.len().min(limits::COPY_BLOCK_MOST_BYTES);
+    let most = bytes.len().min(COPY_BLOCK_MOST_BYTES);
     let begins_page = |at: &usize| {
         let number =
             bytes.get(*at..).and_then(<[u8]>::first_chunk).map_or(0, |first| u64::from_le_bytes(*first));
         PAGE_SIZES.iter().any(|size| number.checked_mul(*size) == Some(offset + *at as u64))
     };
-    (limits::COPY_BLOCK_BYTES..most).step_by(PAGE_SIZES[0] as usize).find(begins_page).unwrap_or(most)
+    (COPY_BLOCK_BYTES..most).step_by(PAGE_SIZES[0] as usize).find(begins_page).unwrap_or(most)
 }
 
 /// The copy. It is written in order, and then only read.
@@ -52,10 +58,10 @@ impl CompressedCopy {
     /// Adds the next bytes.
     pub(super) async fn write(&mut self, bytes: &[u8]) -> Result<(), PlaceError> {
         self.waiting.extend_from_slice(bytes);
-        if self.waiting.len() < 2 * limits::COPY_BLOCK_MOST_BYTES {
+        if self.waiting.len() < 2 * COPY_BLOCK_MOST_BYTES {
             return Ok(());
         }
-        self.write_blocks(limits::COPY_BLOCK_MOST_BYTES).await
+        self.write_blocks(COPY_BLOCK_MOST_BYTES).await
     }
 
     pub(super) async fn finish(mut self) -> Result<Box<dyn File>, PlaceError> {
@@ -87,7 +93,7 @@ impl CompressedCopy {
         let block = self.scratch.read(portion)?;
         let mut recent = self.recent.lock();
         recent.push_front((start, block.clone()));
-        recent.truncate(limits::COPY_CACHED_BLOCKS);
+        recent.truncate(COPY_CACHED_BLOCKS);
         Ok(rest(&block))
     }
 }

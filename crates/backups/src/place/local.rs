@@ -15,6 +15,9 @@ use crate::env::random::SystemRandom;
 use crate::env::{Random as _, real_files};
 use crate::limits;
 
+/// Number of bytes of a backup between two fsyncs. A log on the same disk waits for each: 28 ms at 150 MB/s.
+const BACKUP_SYNC_BYTES: u64 = limits::SNAPSHOT_SYNC_BYTES as u64;
+
 /// Returns the directory that contains this file.
 fn parent_of(path: &Path) -> &Path {
     match path.parent() {
@@ -115,7 +118,7 @@ impl PartialFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_at(bytes, self.written)?;
         self.written += bytes.len() as u64;
-        if self.written - self.synced >= limits::BACKUP_SYNC_BYTES {
+        if self.written - self.synced >= BACKUP_SYNC_BYTES {
             self.file.sync_data()?;
             self.synced = self.written;
         }

@@ -14,6 +14,8 @@ use crate::bolt;
 use crate::limits;
 use crate::storage::snapshot::is_snapshot;
 
+/// Number of bytes after which a download or a pipe is given up if it does not begin as a backup. It may never end.
+const BACKUP_UNKNOWN_BYTES: u64 = 16 << 20;
 /// Number of bytes at the start of a file that tell what it is: the header of tar.
 const START_BYTES: usize = 512;
 
@@ -153,7 +155,7 @@ impl Places {
             None => {
                 let unknown = || "it is neither a backup of etcd nor one of Setstone".into();
                 return Ok(limited(place, content, move |length| {
-                    (length > limits::BACKUP_UNKNOWN_BYTES).then(unknown)
+                    (length > BACKUP_UNKNOWN_BYTES).then(unknown)
                 }));
             }
         };

@@ -11,13 +11,16 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::name::Name;
 use crate::env::files::Lock;
 use crate::env::random::SystemRandom;
 use crate::env::{Files, Random as _};
-use crate::limits;
 
+/// Time without a change after which an incomplete file without a lock counts as left behind. It is far above
+/// `limits::SNAPSHOT_STALL`, for which a living writer may pause.
+const BACKUP_PART_IDLE: Duration = Duration::from_hours(1);
 /// Suffix of all incomplete files.
 pub(super) const SUFFIX: &str = ".part";
 const TAG: &str = ".setstone-";
@@ -99,13 +102,12 @@ fn have_one_writer(one: &str, other: &str) -> bool {
 /// Removes the leftovers in `directory`, where the backup `begun` has just been created.
 ///
 /// A free lock proves little, because not every file system shares its locks between machines, and older versions
-/// take none. So a file must also be idle for [`limits::BACKUP_PART_IDLE`], or belong to the member that writes now.
+/// take none. So a file must also be idle for `BACKUP_PART_IDLE`, or belong to the member that writes now.
 pub(super) fn sweep(files: &Arc<dyn Files>, directory: &Path, begun: &str) -> io::Result<()> {
     let changed = |path: &Path| files.about(path).map(|about| about.modified_millis);
     // The clock of the file server may differ from the one of this machine.
     let now = changed(&of(&directory.join(begun)))?;
-    let is_idle =
-        |at: u64| at != 0 && u128::from(now.saturating_sub(at)) > limits::BACKUP_PART_IDLE.as_millis();
+    let is_idle = |at: u64| at != 0 && u128::from(now.saturating_sub(at)) > BACKUP_PART_IDLE.as_millis();
     for name in files.list(directory)? {
         let path = directory.join(&name);
         let is_removed = match leftover(&name) {

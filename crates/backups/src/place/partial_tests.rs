@@ -4,6 +4,7 @@ use setstone_fakes::simulated_files::SimulatedFiles;
 
 use super::*;
 use crate::identity::ClusterId;
+use crate::limits;
 use crate::place::Remedy;
 use crate::place::local::Output;
 use crate::place::tests::{OnDisk, content, save};
@@ -14,7 +15,7 @@ fn automatic(cluster: u64, member: u16, seconds: u64) -> String {
 
 /// Makes a file look as if its last change was long ago.
 fn age(disk: &OnDisk, name: &str) {
-    let then = SystemTime::now() - limits::BACKUP_PART_IDLE - Duration::from_mins(1);
+    let then = SystemTime::now() - BACKUP_PART_IDLE - Duration::from_mins(1);
     std::fs::File::open(disk.path(name)).unwrap().set_modified(then).unwrap();
 }
 

@@ -1,5 +1,7 @@
 //! Backups on web servers, and the HTTP client for all places in the network.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
@@ -9,6 +11,9 @@ use http::{HeaderMap, HeaderValue, StatusCode};
 use super::{ByteStream, Place, PlaceError, Remedy};
 use crate::limits;
 use setstone_client::internal::tls::{self, CaBundle};
+
+/// Maximum time to connect to an object store or a web server.
+const BACKUP_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Checks that a text is the URL of a file.
 pub(super) fn check(url: &str) -> Result<(), String> {
@@ -34,7 +39,7 @@ pub(super) fn builder(allows_http: bool, bundle: &CaBundle) -> Result<reqwest::C
     Ok(reqwest::Client::builder()
         .tls_backend_preconfigured(tls::http_client_with(!allows_http, bundle)?)
         .https_only(!allows_http)
-        .connect_timeout(limits::BACKUP_CONNECT_TIMEOUT)
+        .connect_timeout(BACKUP_CONNECT_TIMEOUT)
         .user_agent(concat!("setstone/", env!("CARGO_PKG_VERSION"))))
 }
 

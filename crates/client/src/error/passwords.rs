@@ -1,5 +1,7 @@
 //! Removes secrets, such as the passwords of URLs, from texts that people and logs get.
 
+/// Maximum length of an error that may quote a file or the answer of a server, in bytes. It fills a terminal.
+const QUOTING_ERROR_BYTES: usize = 4 << 10;
 /// Stands for a password, as in Go's `URL.Redacted`.
 const HIDDEN: &str = "xxxxx";
 
@@ -10,7 +12,7 @@ pub fn without_passwords(message: &str) -> String {
 
 /// Returns a message without its middle if it is too long. Its start names the source, and its end the reason.
 pub fn shortened(message: &str) -> String {
-    const HALF: usize = crate::limits::QUOTING_ERROR_BYTES / 2;
+    const HALF: usize = QUOTING_ERROR_BYTES / 2;
     if message.len() <= 2 * HALF {
         return message.to_owned();
     }

@@ -17,6 +17,11 @@ use super::tls::Connector;
 use crate::env::{Env, Lookup, Names, Network, Stream, unix_sockets};
 use crate::limits;
 
+/// Time for an outgoing connection to a server.
+const CLIENT_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// HTTP/2 flow-control window of a connection that only makes short calls, in bytes.
+const HTTP2_CONNECTION_WINDOW: u32 = 1 << 20;
+
 /// Returns a channel to `uri` (`http://host:port`). It connects at the first call and again after each loss
 /// of the connection, and resolves the name each time.
 pub fn channel(uri: &Uri, env: &Env) -> Channel {
@@ -26,12 +31,12 @@ pub fn channel(uri: &Uri, env: &Env) -> Channel {
             let (network, names) = (Arc::clone(&network), Arc::clone(&names));
             Box::pin(async move {
                 let connecting = connect(&uri, network.as_ref(), names.as_ref());
-                within(limits::CLIENT_CONNECT_TIMEOUT, connecting).await.map(TokioIo::new)
+                within(CLIENT_CONNECT_TIMEOUT, connecting).await.map(TokioIo::new)
             })
         });
     Endpoint::from(uri.clone())
         .initial_stream_window_size(limits::HTTP2_STREAM_WINDOW)
-        .initial_connection_window_size(limits::HTTP2_CONNECTION_WINDOW)
+        .initial_connection_window_size(HTTP2_CONNECTION_WINDOW)
         .http2_keep_alive_interval(limits::CHANNEL_PING_INTERVAL)
         .keep_alive_timeout(limits::CHANNEL_PING_TIMEOUT)
         .connect_with_connector_lazy(connector)

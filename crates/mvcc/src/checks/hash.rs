@@ -64,7 +64,7 @@ impl State {
     /// Starts a hash at `revision`; 0 or less for the newest.
     ///
     /// As in etcd, the hash of a compacted revision is the one from before the compaction, as long as it is
-    /// among the last [`crate::limits::COMPACTION_HASHES`] and the process was not restarted.
+    /// among the last `COMPACTION_HASHES` and the process was not restarted.
     pub fn plan_hash(&self, revision: i64, form: HashForm) -> Result<HashPlan, Refusal> {
         let known = self.compaction_hashes.at(revision);
         if let (Some(known), HashForm::Etcd) = (known, form) {

@@ -12,7 +12,6 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::key_index::index::Span;
-use crate::limits;
 use crate::records::history::History;
 use crate::records::tally::Tally;
 use crate::records::{layout, record, record_reader, sealed};
@@ -20,6 +19,8 @@ use crate::refusal::Refusal;
 use crate::state::{Progress, Recount};
 use crate::{Revision, State};
 
+/// Maximum number of damaged parts of the history that one pass of compaction removes. A volume with more is failing.
+const DAMAGED_SPANS: usize = 1_024;
 /// Number of keys of the index that a step looks at for each record that it may read.
 const KEYS_PER_RECORD: usize = 16;
 
@@ -98,7 +99,7 @@ impl State {
             (Err(refusal), Some(_)) => return Err(refusal),
             (Err(_), None) => {
                 let span = self.next_damaged(engine, recount.cursor..end)?;
-                let is_full = recount.unreadable.len() >= limits::DAMAGED_SPANS;
+                let is_full = recount.unreadable.len() >= DAMAGED_SPANS;
                 match recount.unreadable.back_mut().filter(|before| before.end == recount.cursor) {
                     // The parts of one large entry may be in several damaged pages.
                     Some(before) if (before.start..=before.end).contains(&span.start) => {

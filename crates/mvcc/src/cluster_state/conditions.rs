@@ -7,6 +7,8 @@ use super::role::Succession;
 use crate::identity::Level;
 use crate::limits;
 
+/// Age in seconds up to which a look at the source tells how many revisions a standby lacks. There is one each second.
+const STANDBY_FRESH_SECONDS: i64 = 10;
 /// The first level that records how far the standbys of a cluster have got.
 pub const POSITIONS_LEVEL: Level = Level(6);
 
@@ -173,7 +175,7 @@ impl Standby {
     pub fn lag(&self, now: i64) -> Lag {
         let age = |time| now.saturating_sub(time).max(0);
         let halted = self.is_foreign || self.is_halted;
-        let fresh = self.contact.filter(|last| !halted && age(last.at) <= limits::STANDBY_FRESH_SECONDS);
+        let fresh = self.contact.filter(|last| !halted && age(last.at) <= STANDBY_FRESH_SECONDS);
         Lag { seconds: self.synced.map(age), revisions: fresh.map(|last| last.behind), halted }
     }
 }

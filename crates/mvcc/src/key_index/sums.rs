@@ -7,9 +7,10 @@ use prost::encoding::encode_varint;
 pub use setstone_types::mvcc::KvHash;
 
 use super::index::Index;
-use crate::limits;
 use crate::records::record::{Entry, Stored};
 
+/// Number of compacted revisions whose hash is remembered, as in etcd.
+const COMPACTION_HASHES: usize = 10;
 /// Name of the bucket of etcd's backend that holds the history. Its hash begins with it.
 const BUCKET: &[u8] = b"key";
 
@@ -55,7 +56,7 @@ impl CompactionHashes {
     /// Keeps the hash of the pass that has ended.
     pub(crate) fn end(&mut self) {
         let Some(sum) = self.running.take() else { return };
-        if self.known.len() >= limits::COMPACTION_HASHES {
+        if self.known.len() >= COMPACTION_HASHES {
             self.known.pop_front();
         }
         let EtcdSum { compacted: compact_revision, through: hash_revision, .. } = sum;

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::key_index::index::Span;
-use crate::limits;
 use crate::records::history::History;
 use crate::records::record::{self, Entry, Raw, Walk};
 use crate::records::record_reader;
@@ -14,6 +13,8 @@ use crate::records::sealed::{self, Kind};
 use crate::refusal::Refusal;
 use crate::{Revision, State};
 
+/// Stored bytes for each byte of memory in the index of pages: the measured 50 MiB for each GiB.
+const STORED_PER_INDEX_BYTE: u64 = 20;
 /// Number of leading bits of a revision's age that a survey tells apart. So its table has a few hundred rows, and a
 /// compaction keeps at most a sixteenth fewer revisions than it could.
 const AGE_BITS: u32 = 5;
@@ -90,7 +91,7 @@ impl Survey {
 impl State {
     /// Returns an estimate of the memory that the indexes of keys, leases and pages take, in bytes.
     pub fn index_bytes(&self) -> u64 {
-        self.index.memory() + self.leases.memory() + self.stored_bytes() / limits::STORED_PER_INDEX_BYTE
+        self.index.memory() + self.leases.memory() + self.stored_bytes() / STORED_PER_INDEX_BYTE
     }
 
     /// Returns the part of [`Self::index_bytes`] that a compaction of all history would free. Unlike a survey, it reads
@@ -99,7 +100,7 @@ impl State {
         let live = self.index.live_bytes() + LIVE_RECORD_BYTES * self.index.live() as u64;
         let raw = u128::from(self.history_bytes.saturating_sub(live));
         let stored = raw * u128::from(self.stored_bytes()) / u128::from(self.history_bytes.max(1));
-        self.index.history_memory() + stored as u64 / limits::STORED_PER_INDEX_BYTE
+        self.index.history_memory() + stored as u64 / STORED_PER_INDEX_BYTE
     }
 
     /// Begins a survey. It is exact only if physical compaction is complete, and does not run until its end.
@@ -140,7 +141,7 @@ impl State {
             let mut left = match survey.measure {
                 Measure::Quota => counted,
                 Measure::Memory => {
-                    counted.saturating_sub(record::saved_bytes(value)? as u64) / limits::STORED_PER_INDEX_BYTE
+                    counted.saturating_sub(record::saved_bytes(value)? as u64) / STORED_PER_INDEX_BYTE
                 }
             };
             for entry in &entries {

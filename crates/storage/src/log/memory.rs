@@ -19,6 +19,13 @@ use crate::env::File;
 use crate::env::observer::{self, Seen};
 use crate::limits;
 
+/// Maximum size of the data that waits for the writer of the log, in bytes. Callers limit themselves to far
+/// less; this protects the memory if one of them fails to.
+const LOG_QUEUE_BYTES: usize = 256 << 20;
+/// Maximum number of calls that wait for the writer of the log. It has the same purpose as
+/// [`LOG_QUEUE_BYTES`].
+const LOG_QUEUE_OPERATIONS: usize = 65_536;
+
 /// Term and position of one entry. Until the entry is written, the slot names the append call instead of a
 /// position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,7 +179,7 @@ impl Memory {
         match &self.failed {
             Some(failure) => Err(failure.error()),
             None if self.closing => Err(io::Error::other("the log is closed")),
-            None if self.queue.len() >= limits::LOG_QUEUE_OPERATIONS => {
+            None if self.queue.len() >= LOG_QUEUE_OPERATIONS => {
                 let text = format!("{} operations already wait for the log", self.queue.len());
                 Err(io::Error::new(io::ErrorKind::QuotaExceeded, text))
             }
@@ -268,7 +275,7 @@ impl Memory {
             last = Some(*id);
             bytes += format::entry_record_bytes(payload.len());
         }
-        if self.queue_bytes + bytes > limits::LOG_QUEUE_BYTES {
+        if self.queue_bytes + bytes > LOG_QUEUE_BYTES {
             let text = format!("{} bytes already wait for the log", self.queue_bytes);
             return Err(io::Error::new(io::ErrorKind::QuotaExceeded, text));
         }

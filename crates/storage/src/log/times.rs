@@ -6,6 +6,10 @@ use tokio::time::Instant;
 
 use crate::limits;
 
+/// Rate at which a disk may write a large entry without counting as slow, in bytes per second. At this rate the
+/// largest entry takes about as long as a client waits.
+const PEER_BYTES_PER_SECOND: u64 = 12 << 20;
+
 /// Durations of the running write and of the last ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskTimes {
@@ -31,8 +35,7 @@ impl Stopwatch {
     /// for a large entry, and that time does not count.
     pub(super) fn start(&mut self, queued_bytes: usize) {
         let large = queued_bytes.saturating_sub(limits::LOG_WRITE_BYTES) as u64;
-        self.since =
-            Some(Instant::now() + Duration::from_millis(large * 1_000 / limits::PEER_BYTES_PER_SECOND));
+        self.since = Some(Instant::now() + Duration::from_millis(large * 1_000 / PEER_BYTES_PER_SECOND));
     }
 
     /// Notes that a write was synced.

@@ -21,6 +21,13 @@ use crate::env::tasks::Work;
 use crate::limits;
 use crate::parent_of;
 
+/// Size of the zeros that the log writes ahead of small writes, in bytes, so that fdatasync has no new blocks
+/// to journal. Measured per flush: 80 µs with zeros, 91 µs with space that is only reserved, 138 µs when the
+/// file grows. A larger size does not help.
+const LOG_ZERO_AHEAD_BYTES: usize = 64 << 10;
+/// Maximum size of a write that has zeros written ahead, in bytes. Several small writes share a block, so the
+/// zeros add little work for the disk. They would double the work for larger writes.
+const LOG_ZERO_AHEAD_WRITE_BYTES: u64 = 2 << 10;
 /// Capacity in bytes that the write buffer keeps between writes.
 const BUFFER_KEPT_BYTES: usize = limits::LOG_WRITE_BYTES;
 
@@ -357,8 +364,8 @@ impl Writer {
         let end = self.position + used;
         if end > self.zeroed_to {
             self.zeroed_to = end;
-            let ahead = limits::LOG_ZERO_AHEAD_BYTES as u64;
-            if used <= limits::LOG_ZERO_AHEAD_WRITE_BYTES {
+            let ahead = LOG_ZERO_AHEAD_BYTES as u64;
+            if used <= LOG_ZERO_AHEAD_WRITE_BYTES {
                 self.zeroed_to = (end + ahead).min(self.length);
                 self.buffer.extend_with_zeros((self.zeroed_to - end) as usize);
             }

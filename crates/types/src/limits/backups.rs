@@ -4,32 +4,17 @@ use std::time::Duration;
 
 /// Number of bytes that are read or written at once, when a backup is copied.
 pub const BACKUP_WRITE_BYTES: usize = 1 << 20;
-/// Number of bytes of a backup between two fsyncs. A log on the same disk waits for each: 28 ms at 150 MB/s.
-pub const BACKUP_SYNC_BYTES: u64 = super::SNAPSHOT_SYNC_BYTES as u64;
 /// Minimum size of the parts in which a backup is uploaded, in bytes. Amazon S3 takes no parts below 5 MiB. One
 /// part is in memory.
 pub const BACKUP_PART_BYTES: usize = 8 << 20;
-/// Maximum number of parts of an expected backup. Amazon S3 takes 10,000; the rest is for a store that is larger
-/// than expected.
-pub const BACKUP_PARTS: u64 = 5_000;
-/// Maximum time to connect to an object store or a web server.
-pub const BACKUP_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum time without an answer from an object store or a web server. An upload also gets time for its bytes.
 pub const BACKUP_SILENCE: Duration = Duration::from_mins(1);
-/// Lowest speed of one upload, in bytes per second. A part and three attempts for a piece may share a link, which then
-/// needs 0.5 Mbit/s.
-pub const BACKUP_REQUEST_SLOWEST: usize = 16 << 10;
 /// Number of times that a request to an object store is repeated after an error that may pass.
 pub const BACKUP_RETRIES: usize = 5;
 /// Maximum time between two of these attempts.
 pub const BACKUP_BACKOFF: Duration = Duration::from_secs(4);
 /// Minimum of that time. All attempts together then last some seconds, which outlasts a burst of refusals.
 pub const BACKUP_BACKOFF_MIN: Duration = Duration::from_millis(250);
-/// Maximum number of times that a part is signed and sent, each with those repetitions. Its failure costs the whole backup.
-pub const BACKUP_PART_ATTEMPTS: usize = 3;
-/// Time without a change after which an incomplete file without a lock counts as left behind. It is far above
-/// [`SNAPSHOT_STALL`], for which a living writer may pause.
-pub const BACKUP_PART_IDLE: Duration = Duration::from_hours(1);
 /// Number of bytes to which every backup may unpack: twice the largest store that etcd recommends. A ratio alone would
 /// refuse real backups, whose free pages and repeated values shrink a thousandfold.
 pub const BACKUP_UNPACKED_BYTES: u64 = 16 << 30;
@@ -58,13 +43,9 @@ pub const BACKUP_KEYS: usize = 16;
 pub const BACKUP_KEY_FILE_BYTES: usize = 128 << 10;
 /// Maximum size of the header of an encrypted file, in bytes. It fits 20 post-quantum keys, or 300 classic ones.
 pub const BACKUP_HEADER_BYTES: usize = 32 << 10;
-/// Number of bytes after which a download or a pipe is given up if it does not begin as a backup. It may never end.
-pub const BACKUP_UNKNOWN_BYTES: u64 = 16 << 20;
 /// Maximum number of permissions of a role, or of roles of a user, in a backup. Each takes up to 72 bytes of memory for 2
 /// in the file. A store rewrites the whole role for each grant, so no real one comes near it.
 pub const BACKUP_GRANTS: usize = 1 << 20;
-/// Maximum length of an error that may quote a file or the answer of a server, in bytes. It fills a terminal.
-pub const QUOTING_ERROR_BYTES: usize = 4 << 10;
 
 /// Time for which a client may read nothing of its snapshot. A client that writes into a pipe stalls while an upload
 /// behind it is repeated. After this time, it loses its turn, and its hold on the snapshot.
@@ -83,20 +64,7 @@ pub const BACKUP_INTERVAL_MIN: Duration = Duration::from_mins(1);
 pub const BACKUPS_KEPT: usize = 14;
 /// Minimum time that a member gives another one for a backup before it makes one itself.
 pub const BACKUP_PATIENCE_MIN: Duration = Duration::from_secs(5);
-/// Maximum of that time. A store of 2 GiB is uploaded in it at 10 Mbit/s.
-pub const BACKUP_PATIENCE_MAX: Duration = Duration::from_mins(30);
 /// Maximum time to write a backup and to read it back. A server of files that hangs must not end the backups.
 pub const BACKUP_LONGEST: Duration = Duration::from_hours(6);
 /// Interval at which a member without a leader looks whether it can make a backup.
 pub const BACKUP_LOOK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Minimum size of a block in the compressed copy of a backup, in bytes. Reading a page decompresses its whole block,
-/// and each block takes 24 bytes of memory.
-pub const COPY_BLOCK_BYTES: usize = 32 << 10;
-/// Maximum size of such a block, in bytes. It holds a value of etcd's maximum size.
-pub const COPY_BLOCK_MOST_BYTES: usize = 2 << 20;
-/// Number of such blocks that stay decompressed: for the digest, and for the leaves and branches of the content.
-pub const COPY_CACHED_BLOCKS: usize = 8;
-/// A copy of all changes after a backup may take the free space divided by this. On a volume of the recommended size,
-/// that leaves one and a half times the store.
-pub const FREE_PER_COPIED_CHANGES: u64 = 4;

@@ -11,9 +11,6 @@ pub const SETTINGS_WAIT: Duration = Duration::from_secs(20);
 pub const RECONNECT_AGE: Duration = Duration::from_secs(2);
 /// Interval at which a member judges its link to and from the leader.
 pub const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Time for which that link must stay overdue beside a working leader, without the slack. With the timeout before it, a
-/// session of 10 s has 3 s left to move.
-pub const PARTITION_TIME: Duration = Duration::from_secs(1);
 /// Time without evidence after which a member no longer counts as cut off. It outlasts an election.
 pub const EVIDENCE_LAPSE: Duration = Duration::from_secs(5);
 /// Time after which a member that is cut off sends its settings, if the client may have no other connection. Meanwhile, one
@@ -25,15 +22,5 @@ pub const READER_SETTINGS_WAIT: Duration = Duration::from_millis(200);
 pub const READER_MEMORY: Duration = Duration::from_mins(1);
 /// Time after which balancers avoid a member that has turned unready. The manifests' probe needs 2 s.
 pub const BALANCER_TIME: Duration = Duration::from_secs(4);
-/// Number of election steps without a leader during which calls that require one still wait.
-pub const HAND_OVER_STEPS: u32 = 4;
 /// Maximum drain delay before a removal. The manifests' probe needs 2 s, and `etcdctl member remove` gives up after 5 s.
 pub const DEPARTURE_DELAY: Duration = Duration::from_millis(2_500);
-/// Time for the calls of a member to end after that. One of them may be the request for the removal, which cannot end.
-pub const DEPARTURE_CALLS: Duration = HTTP1_NOTICE.saturating_add(Duration::from_millis(200));
-/// The same on slow ground, in election steps.
-pub const DEPARTURE_STEPS: u32 = 3;
-/// Time for which the leader waits for the whole drain.
-pub const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(4);
-/// Time after which a drained member that was not removed restarts, to serve again.
-pub const DEPARTURE_PATIENCE: Duration = Duration::from_secs(20);

@@ -6,12 +6,8 @@ use std::time::Duration;
 pub const EMBEDDED_WORKERS: usize = 4;
 /// Number of restarts in a row after which a member counts as failed for good. A repair needs one.
 pub const RESTARTS: u32 = 5;
-/// Pause before the second restart in a row. It doubles with each further one, 15 s in all.
-pub const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// Time for which a member must run so that its next restart counts as the first. The kubelet uses the same.
 pub const RESTARTS_FORGOTTEN: Duration = Duration::from_mins(10);
-/// Time for a dropped node to close its disk. A large state takes seconds; a disk that hangs would take for ever.
-pub const CLOSE_AFTER_DROP: Duration = Duration::from_secs(30);
 /// Default bound on the memory that history takes in the indexes of an embedded member, in bytes. It leaves a small
 /// service within 256 MiB.
 pub const EMBEDDED_HISTORY_BYTES: u64 = 64 << 20;

@@ -9,6 +9,3 @@ pub const REQUEST_BYTES_MAX: usize = 64 << 20;
 /// Maximum size of a log entry, of a history entry and of a message between members, in bytes: a request of
 /// [`REQUEST_BYTES_MAX`] with its overhead, and the batch before it.
 pub const LARGEST_ENTRY_BYTES: usize = 72 << 20;
-/// Rate at which a disk may write a large entry without counting as slow, in bytes per second. At this rate the
-/// largest entry takes about as long as a client waits.
-pub const PEER_BYTES_PER_SECOND: u64 = 12 << 20;

@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-/// Number of items that one step removes from a replaced content. It needs no lookups, so a step can be larger
-/// than one of compaction.
-pub const SWEEP_STEP_ITEMS: usize = 256;
 /// Size of the items in one log entry of a restore, in bytes; a single larger item has an entry of its own. It
 /// limits how long an entry holds up those of other clients.
 pub const RESTORE_PIECE_BYTES: usize = 512 << 10;
@@ -18,8 +15,6 @@ pub const RESTORE_QUOTA_EXCESS: u64 = 4;
 pub const RESTORE_IDLE: Duration = Duration::from_mins(2);
 /// Interval at which the leader looks for an idle restore.
 pub const RESTORE_LOOK_INTERVAL: Duration = Duration::from_secs(10);
-/// Time for which a member retries one step of a restore, for example while there is no leader.
-pub const RESTORE_PATIENCE: Duration = Duration::from_mins(1);
 /// Time for which a piece of a restore waits until a member has reclaimed space. That takes a snapshot, a cut of the log and
 /// the removal of its segments, each with some flushes of a slow disk.
 pub const RESTORE_RECLAIM_PATIENCE: Duration = Duration::from_secs(10);

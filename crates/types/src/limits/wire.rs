@@ -14,15 +14,6 @@ pub const GZIP_MEMBERS: usize = 4_096;
 /// Maximum number of elements in all lists of one request, on every port. Two levels of transactions with etcd's default
 /// `--max-txn-ops` have up to 25,000, and the messages between members about a thousand.
 pub const LIST_ELEMENTS: usize = 1 << 16;
-/// Memory that a decoded element counts for, in bytes: about that of an operation, which is the largest.
-pub const LIST_ELEMENT_BYTES: usize = 128;
-/// Size below which the lists of a request are not counted, in bytes. Nearly all requests are smaller, and their
-/// elements take at most 256 KiB.
-pub const UNCOUNTED_REQUEST_BYTES: usize = 4 << 10;
-/// Minimum size of a message in a long list of valid content, in bytes: a permission or an operation with a tiny key.
-pub const LISTED_MESSAGE_BYTES: usize = 6;
-/// The same for a number or a text. Ids and names differ from each other, so few of them are shorter.
-pub const LISTED_VALUE_BYTES: usize = 3;
 
 /// Returns what replaces [`LIST_ELEMENTS`] on the client port of a member with these limits. It grows with the size of a
 /// request, and allows the three lists of a transaction their full length.

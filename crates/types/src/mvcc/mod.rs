@@ -18,6 +18,9 @@ use bytes::Bytes;
 
 use crate::limits;
 
+/// Maximum number of pairs in one part. It limits how long a member encodes without a pause.
+const RANGE_PART_PAIRS: i64 = 16_384;
+
 /// One key at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyValue {
@@ -65,7 +68,7 @@ pub fn next_part_pairs(pairs: i64, bytes: usize) -> i64 {
     } else {
         pairs
     };
-    next.clamp(1, limits::RANGE_PART_PAIRS)
+    next.clamp(1, RANGE_PART_PAIRS)
 }
 
 /// Returns the `range_end` of the range that holds all keys with a prefix. The range starts at `prefix`.
@@ -101,8 +104,8 @@ mod tests {
             (10, mib, 10),
             (10, 4 * mib, 5),
             (1, 9 * mib, 1),
-            (limits::RANGE_PART_PAIRS, 1, limits::RANGE_PART_PAIRS),
-            (i64::MAX, 1, limits::RANGE_PART_PAIRS),
+            (RANGE_PART_PAIRS, 1, RANGE_PART_PAIRS),
+            (i64::MAX, 1, RANGE_PART_PAIRS),
         ] {
             assert_eq!(next_part_pairs(limit, size), expected, "{limit} {size}");
         }

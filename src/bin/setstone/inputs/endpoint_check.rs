@@ -3,6 +3,7 @@
 
 use std::io::Write as _;
 use std::sync::mpsc;
+use std::time::Duration;
 use std::time::Instant;
 
 use futures::StreamExt as _;
@@ -11,11 +12,14 @@ use parking_lot::Mutex;
 use setstone::client::{Connection, Endpoint, Options};
 use setstone_client::internal;
 use setstone_proto::etcdserverpb::{AuthStatusRequest, AuthStatusResponse};
-use setstone_types::limits;
 
 use crate::printing::text;
 
-/// A check that runs beside the command. Dropping it waits for the check, up to [`limits::ENDPOINT_CHECK_WAIT`] after
+/// Time for which a short command waits to learn whether its endpoints belong to one cluster: TCP, TLS and one call to a
+/// region that is 80 ms away. A silent endpoint delays the command by that much.
+const ENDPOINT_CHECK_WAIT: Duration = Duration::from_millis(300);
+
+/// A check that runs beside the command. Dropping it waits for the check, up to `ENDPOINT_CHECK_WAIT` after
 /// its start.
 #[derive(Debug, Default)]
 pub(crate) struct EndpointCheck(Mutex<Option<Begun>>);
@@ -46,7 +50,7 @@ impl EndpointCheck {
 impl Drop for EndpointCheck {
     fn drop(&mut self) {
         if let Some((began, ended)) = self.0.get_mut() {
-            let _ = ended.recv_timeout(limits::ENDPOINT_CHECK_WAIT.saturating_sub(began.elapsed()));
+            let _ = ended.recv_timeout(ENDPOINT_CHECK_WAIT.saturating_sub(began.elapsed()));
         }
     }
 }

@@ -6,11 +6,19 @@ use std::io::{self, Write};
 use std::panic::PanicHookInfo;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex};
 use setstone_env::log_filter::LOST_LINES;
-use setstone_types::limits;
 
+/// Size of the lines that may wait for the reader of the log, in bytes: about 20,000 lines, for bursts at level debug.
+const LOG_LINES_BYTES: usize = 4 << 20;
+/// Maximum time for which an exit or a panic waits for these lines. A reader that hangs must not prevent a restart.
+const LOG_LINES_WAIT: Duration = Duration::from_secs(1);
+/// Size of waiting lines from which a fatal error or a panic overtakes them, in bytes: the capacity of a pipe.
+const LOG_BACKLOG_BYTES: usize = 64 << 10;
+/// Number of such messages that a full queue still takes: one for each task of a member, with a margin.
+const LOG_ERRORS: usize = 100;
 const THREAD: &str = "log-output";
 
 /// The queue of this process, if it runs a member.
@@ -43,13 +51,13 @@ struct Waiting {
 impl Waiting {
     /// Returns the position for a new line; `None` if there is no room.
     fn position(&self, destination: Destination) -> Option<usize> {
-        let has_room = self.bytes < limits::LOG_LINES_BYTES;
-        if destination == Destination::Log || self.bytes < limits::LOG_BACKLOG_BYTES {
+        let has_room = self.bytes < LOG_LINES_BYTES;
+        if destination == Destination::Log || self.bytes < LOG_BACKLOG_BYTES {
             return has_room.then_some(self.lines.len());
         }
         // The process may end before the output catches up, so an error overtakes the log.
         let errors = self.lines.iter().take_while(|(to, _)| *to == Destination::Stderr).count();
-        (has_room || errors < limits::LOG_ERRORS).then_some(errors)
+        (has_room || errors < LOG_ERRORS).then_some(errors)
     }
 
     fn count_loss(&mut self) {
@@ -141,14 +149,10 @@ pub(crate) fn print_error(text: &str) {
     }
 }
 
-/// Waits until all lines are written, for at most [`limits::LOG_LINES_WAIT`].
+/// Waits until all lines are written, for at most `LOG_LINES_WAIT`.
 pub(crate) fn flush() {
     if let Some(queue) = PROCESS.get() {
-        queue.emptied.wait_while_for(
-            &mut queue.waiting.lock(),
-            |waiting| waiting.bytes > 0,
-            limits::LOG_LINES_WAIT,
-        );
+        queue.emptied.wait_while_for(&mut queue.waiting.lock(), |waiting| waiting.bytes > 0, LOG_LINES_WAIT);
     }
 }
 
@@ -160,10 +164,10 @@ mod tests {
     fn lost_lines_are_reported_once_the_output_works() {
         let (queue, mut output) = (Queue::default(), Vec::<u8>::new());
         for _ in 0..5 {
-            queue.push(Destination::Log, &vec![b'x'; limits::LOG_LINES_BYTES / 2]);
+            queue.push(Destination::Log, &vec![b'x'; LOG_LINES_BYTES / 2]);
         }
         assert_eq!([queue.write_next(&mut output), queue.write_next(&mut output)], [None, Some(3)]);
-        assert_eq!(output.len(), limits::LOG_LINES_BYTES);
+        assert_eq!(output.len(), LOG_LINES_BYTES);
 
         queue.push(Destination::Log, b"to a full disk");
         assert_eq!(queue.write_next(&mut io::Cursor::new([0_u8; 0])), None);
@@ -177,8 +181,8 @@ mod tests {
     #[test]
     fn errors_overtake_a_full_queue_and_are_limited() {
         let queue = Queue::default();
-        queue.push(Destination::Log, &vec![b'x'; limits::LOG_LINES_BYTES]);
-        for number in 0..limits::LOG_ERRORS {
+        queue.push(Destination::Log, &vec![b'x'; LOG_LINES_BYTES]);
+        for number in 0..LOG_ERRORS {
             queue.push(Destination::Stderr, &number.to_le_bytes());
             assert!(queue.waiting.lock().lines[number].1 == number.to_le_bytes());
         }

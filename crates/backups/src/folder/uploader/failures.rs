@@ -2,8 +2,12 @@
 
 use std::time::Duration;
 
-use crate::limits;
 use crate::mvcc::conditions::Failing;
+
+/// Interval at which the event of a lasting failure is repeated, so that other events do not displace it.
+const UPLOAD_FAILURE_REMINDER: Duration = Duration::from_hours(1);
+/// Minimum time before a failure becomes a further event because its reason has changed.
+const UPLOAD_REASON_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What to do with a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +31,7 @@ pub(super) fn are_alike(one: &str, other: &str) -> bool {
 pub fn step(known: Option<&Failing>, new: &Failing) -> Step {
     let Some(known) = known else { return Step::Announce };
     let is_alike = are_alike(&known.reason, &new.reason);
-    let pause = if is_alike { limits::UPLOAD_FAILURE_REMINDER } else { limits::UPLOAD_REASON_INTERVAL };
+    let pause = if is_alike { UPLOAD_FAILURE_REMINDER } else { UPLOAD_REASON_INTERVAL };
     if Duration::from_millis(new.reported.abs_diff(known.reported)) >= pause {
         Step::Announce
     } else if (&known.member, known.after) != (&new.member, new.after) {

@@ -25,6 +25,9 @@ use super::{Batch, Expected, Tip};
 use crate::limits;
 use crate::mvcc::timeline::Timeline;
 
+/// Lowest speed that is expected of a link before a large piece has measured it, in bytes per second.
+const UPLOAD_SLOWEST: usize = 128 << 10;
+
 /// The chain of changes that a new leader finds.
 #[derive(Clone, Copy, Debug)]
 pub enum FoundChain {
@@ -226,6 +229,6 @@ impl Uploader {
 
 /// Returns the usual time for an upload of `bytes`, after one of `last_bytes` took `last`.
 fn usual_time(last: Duration, last_bytes: usize, bytes: usize) -> Duration {
-    let slowest = Duration::from_secs((bytes / limits::UPLOAD_SLOWEST) as u64);
+    let slowest = Duration::from_secs((bytes / UPLOAD_SLOWEST) as u64);
     last.mul_f64(bytes as f64 / last_bytes.max(1) as f64).min(slowest).max(last)
 }

@@ -8,6 +8,8 @@ use super::{Action, Facts, Flow, Restore, Uploader, Warning};
 use crate::limits;
 use crate::mvcc::conditions::Uploads;
 
+/// Time without an uploaded piece after which waiting changes become an event, although no request has failed yet.
+const PIECE_STALLED: Duration = Duration::from_secs(10);
 const SLOW: &str = "the folder is slow, or does not answer";
 
 /// Changes that wait for their upload.
@@ -87,7 +89,7 @@ impl Uploader {
             return None;
         }
         let silence = (now - self.last_piece.map_or(self.began, |(at, _)| at)).min(waiting);
-        let reason = self.failure.as_deref().or((silence >= limits::PIECE_STALLED).then_some(SLOW))?;
+        let reason = self.failure.as_deref().or((silence >= PIECE_STALLED).then_some(SLOW))?;
         let reported_after = facts.changes_fail.and_then(|reported| reported.after);
         Some(Waiting { after: self.uploaded.or(reported_after), reason: reason.to_owned() })
     }

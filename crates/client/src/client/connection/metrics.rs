@@ -11,7 +11,9 @@ use tower::ServiceExt as _;
 use super::failure::Kind;
 use super::{Connection, attempt};
 use crate::error::Error;
-use crate::limits;
+
+/// Maximum size of a member's metrics that the client accepts, in bytes. They have about 100 KiB.
+const CALLER_METRICS_BYTES: usize = 4 << 20;
 
 impl Connection {
     /// Returns the metrics that the member serves for Prometheus, as text.
@@ -25,7 +27,7 @@ impl Connection {
             if response.status() != StatusCode::OK {
                 return Err(wrong(response.status().to_string()));
             }
-            let body = Limited::new(response.into_body(), limits::CALLER_METRICS_BYTES).collect().await;
+            let body = Limited::new(response.into_body(), CALLER_METRICS_BYTES).collect().await;
             let body = body.map_err(|error| wrong(error.to_string()))?.to_bytes();
             String::from_utf8(body.into()).map(Response::new).map_err(|error| wrong(error.to_string()))
         };

@@ -62,6 +62,15 @@ use crate::proto::v3lockpb::lock_client::LockClient;
 use crate::proto::v3lockpb::{LockRequest, UnlockRequest};
 use crate::transport::{self, tls::Connector};
 
+/// Time for the Rust client to connect to one endpoint. It leaves time to try others before
+/// `limits::CALLER_TIMEOUT`.
+const CALLER_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// Flow-control window of one stream of the client, in bytes. A large range arrives without waiting for round
+/// trips.
+const CALLER_STREAM_WINDOW: u32 = 2 << 20;
+/// Flow-control window of one connection of the client, in bytes.
+const CALLER_CONNECTION_WINDOW: u32 = 8 << 20;
+
 /// Options of a remote client: timeouts, credentials and TLS.
 #[derive(Clone, Debug)]
 pub struct Options {
@@ -85,7 +94,7 @@ impl Default for Options {
     fn default() -> Self {
         Self {
             timeout: limits::CALLER_TIMEOUT,
-            connect_timeout: limits::CALLER_CONNECT_TIMEOUT,
+            connect_timeout: CALLER_CONNECT_TIMEOUT,
             dial: Dial::System,
             credentials: None,
             tls: None,
@@ -171,8 +180,8 @@ impl Connection {
                 let builder = Channel::builder(uri)
                     .http2_keep_alive_interval(limits::CHANNEL_PING_INTERVAL)
                     .keep_alive_timeout(limits::CHANNEL_PING_TIMEOUT)
-                    .initial_stream_window_size(limits::CALLER_STREAM_WINDOW)
-                    .initial_connection_window_size(limits::CALLER_CONNECTION_WINDOW);
+                    .initial_stream_window_size(CALLER_STREAM_WINDOW)
+                    .initial_connection_window_size(CALLER_CONNECTION_WINDOW);
                 let tls = is_secure.then(|| options.tls.clone().unwrap_or_else(Connector::of_system));
                 let limit = options.connect_timeout;
                 match (endpoint.socket(), tls) {

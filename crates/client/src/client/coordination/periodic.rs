@@ -23,8 +23,14 @@ use crate::client::keys::update::{self, Write};
 use crate::client::txn::put;
 use crate::client::{Client, Keyspace, Short, Tx, Txn, TxnOp, TxnResult};
 use crate::error::Error;
-use crate::limits::{CALLER_RETRY_MAX, PERIODIC_BACKOFF, PERIODIC_CLOCK_CHECK, PERIODIC_TASK_TTL};
+use crate::limits::CALLER_RETRY_MAX;
 
+/// Time after which another instance takes over a periodic task from a dead one. It outlasts several elections.
+const PERIODIC_TASK_TTL: Duration = Duration::from_secs(10);
+/// Longest pause after a failed run of a periodic task. It bounds how late the run is after an outage.
+const PERIODIC_BACKOFF: Duration = Duration::from_mins(5);
+/// Interval at which a waiting periodic task reads the clock, which may be set while a timer runs.
+const PERIODIC_CLOCK_CHECK: Duration = Duration::from_mins(1);
 const MINUTE: i64 = 60_000;
 
 /// When a task is due, in milliseconds.

@@ -6,7 +6,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::client::coordination::clock::whole_seconds;
-use crate::limits::{SHARED_LEASE_KEYS, SHARED_LEASES};
+
+/// Number of keys from which on a shared lease takes no more. One log entry deletes them all, and with authentication
+/// etcd checks the permission for each at every further write.
+const SHARED_LEASE_KEYS: usize = 256;
+/// Maximum number of shared leases that a client remembers. It needs about one for each time to live that it uses.
+const SHARED_LEASES: usize = 256;
 
 /// The leases that can take further keys, oldest first.
 #[derive(Debug, Default)]

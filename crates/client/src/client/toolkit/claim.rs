@@ -24,7 +24,10 @@ use crate::client::remote::retry::is_switchover;
 use crate::client::txn::{Transaction, delete, put};
 use crate::client::{Put, Refusal};
 use crate::error::{Error, ErrorKind};
-use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT, QUEUE_HANDOVER};
+use crate::limits::{CALLER_RETRY_MAX, CALLER_TIMEOUT};
+
+/// Time that a caller has to take a claimed job. After that its call counts as not polled, and the job goes to others.
+const QUEUE_HANDOVER: Duration = Duration::from_millis(250);
 
 /// What the claims of a handle need.
 #[derive(Clone)]

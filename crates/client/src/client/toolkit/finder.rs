@@ -16,7 +16,10 @@ use crate::client::coordination::clock::now;
 use crate::client::txn::{Transaction, always, get};
 use crate::client::{Client, Watched};
 use crate::error::Error;
-use crate::limits::{QUEUE_CLAIM_JOBS, QUEUE_CLAIMS_WAIT, QUEUE_IDLE_WAIT, QUEUE_READ_JOBS};
+use crate::limits::{QUEUE_CLAIM_JOBS, QUEUE_IDLE_WAIT, QUEUE_READ_JOBS};
+
+/// Maximum time for which a read of waiting jobs waits for the claims in flight. One of them may hang at a frozen member.
+const QUEUE_CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
 /// Hands out the waiting jobs to the claims of one handle.
 pub(super) struct Finder {

@@ -20,7 +20,10 @@ use crate::client::keys::transact;
 use crate::client::txn::{always, get};
 use crate::client::{Client, Refusal, Short, Tx, Watch, Watched};
 use crate::error::Error;
-use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT, QUEUE_REASON_BYTES, QUEUE_UNWATCHED};
+use crate::limits::{CALLER_RETRY_MAX, QUEUE_IDLE_WAIT, QUEUE_REASON_BYTES};
+
+/// Time before a worker watches the store for the loss of its job. The watch would nearly double the cost of a short job.
+const QUEUE_UNWATCHED: Duration = Duration::from_millis(250);
 
 /// A job that this program has claimed. [`Queue::claim`](super::Queue::claim) returns one.
 ///

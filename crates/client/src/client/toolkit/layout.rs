@@ -34,8 +34,11 @@ use crate::client::{
     Compare, DeleteRange, KeyValue, Outcome, Put, Range, TxnOp, TxnResult, Watch, prefix_end,
 };
 use crate::error::Error;
-use crate::limits::{QUEUE_RESERVE_BYTES, QUEUE_RESERVE_KEYS};
 
+/// Number of keys that a queue keeps for its workers under a prefix limit. Each completed job frees two more.
+const QUEUE_RESERVE_KEYS: usize = 4;
+/// Size of the value of each such key. It also covers the growth of a few jobs that 0.4.0 has pushed.
+const QUEUE_RESERVE_BYTES: usize = 128;
 /// Size of a ticket's key and value, without the queue's prefix. It leaves 14 digits for the two counts of attempts.
 const TICKET_BYTES: usize = 72;
 

@@ -29,7 +29,10 @@ use crate::client::{Client, Json, Keyspace, Kv, Short, TaskError, Tx, prefix_end
 use crate::env::Random as _;
 use crate::env::random::SystemRandom;
 use crate::error::{Error, ErrorKind};
-use crate::limits::{CALLER_RETRY_MAX, QUEUE_DRAIN};
+use crate::limits::CALLER_RETRY_MAX;
+
+/// Time that the handlers of a queue have to finish when their member shuts down. The stop waits 3 s, and a release needs the rest.
+const QUEUE_DRAIN: Duration = Duration::from_secs(2);
 
 /// A queue of jobs of the type `T`, which are stored as JSON. Any number of programs push and claim them.
 ///

@@ -3,6 +3,7 @@
 //! A claim takes the latter from where they are set aside. In the line, the other program would get them again.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -14,8 +15,11 @@ use crate::client::coordination::clock::now;
 use crate::client::txn::always;
 use crate::client::{KeyValue, Range, SortOrder, SortTarget};
 use crate::error::Error;
-use crate::limits::{QUEUE_RESCUE_INTERVAL, QUEUE_UNREADABLE_JOBS};
 
+/// Maximum number of undecodable jobs that a queue examines before a claim, so that they delay no other job for long.
+const QUEUE_UNREADABLE_JOBS: i64 = 16;
+/// Minimum interval at which a busy queue looks for the jobs of dead workers. That reads two keys for each worker.
+const QUEUE_RESCUE_INTERVAL: Duration = Duration::from_millis(250);
 /// The reason of a failure by which the lease of a worker has ended.
 pub(super) const WORKER_DIED: &str = "worker died";
 

@@ -13,7 +13,12 @@ use crate::client::coordination::clock::{now, since};
 use crate::client::txn::{Transaction, always, delete, modified, when};
 use crate::client::{Client, Consistency, KeyValue, Range};
 use crate::error::Error;
-use crate::limits::{QUEUE_READ_JOBS, QUEUE_SWEEP_JOBS, QUEUE_SWEEP_REST};
+use crate::limits::QUEUE_READ_JOBS;
+
+/// Number of failed jobs whose retention a queue checks before a claim. That takes up to four writes.
+const QUEUE_SWEEP_JOBS: i64 = 256;
+/// Minimum and maximum time between two checks of all failed jobs. Within these, it is a sixteenth of the retention.
+const QUEUE_SWEEP_REST: (Duration, Duration) = (Duration::from_secs(1), Duration::from_hours(1));
 
 /// The progress of one handle.
 #[derive(Default)]

@@ -17,8 +17,13 @@ use crate::client::cluster::quota_use::QuotaUse;
 use crate::client::keys::keyspace::{bare, whole_prefix};
 use crate::client::{Client, Consistency, Range, Refusal, Short};
 use crate::error::Error;
-use crate::limits::{QUEUE_COUNT_REST, QUEUE_LOG_INTERVAL, QUEUE_SIZE_AGE};
 
+/// Maximum age of the store's size by which a queue admits pushes.
+const QUEUE_SIZE_AGE: Duration = Duration::from_secs(1);
+/// Pause between two counts of a backlog, for each job. It is several times the cost of counting a key.
+const QUEUE_COUNT_REST: Duration = Duration::from_micros(5);
+/// Minimum time between two log lines of a queue about refused pushes. A producer may retry without a pause.
+const QUEUE_LOG_INTERVAL: Duration = Duration::from_mins(1);
 /// Estimated size of one revision of a queue's key, without the queue's prefix and the job's value.
 const RECORD_BYTES: u64 = 160;
 /// Number of revisions that a push writes.

@@ -12,7 +12,9 @@ use crate::client::coordination::singleton::tasks_of;
 use crate::client::txn::{Transaction, modified, when};
 use crate::client::{Answer, KeptLease, KeyValue, Keyspace, TxnResult};
 use crate::error::{Error, ErrorKind};
-use crate::limits::QUEUE_IDLE_WORKERS;
+
+/// Maximum number of leases that a queue keeps for later claims. It revokes further ones.
+const QUEUE_IDLE_WORKERS: usize = 256;
 
 /// Where a queue is, and its workers that hold no job.
 pub(super) struct Workers {

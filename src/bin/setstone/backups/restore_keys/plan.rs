@@ -4,8 +4,11 @@ use bytes::Bytes;
 use setstone::client::{Put, Refusal};
 use setstone::internal::error::Reason;
 use setstone::{Error, ErrorKind};
-use setstone_types::limits::{RESTORE_KEYS_BYTES, TXN_OPERATIONS};
+use setstone_types::limits::TXN_OPERATIONS;
 
+/// Maximum size of the keys and values in one transaction, in bytes; a larger key has a request of its own. It is
+/// below etcd's default `--max-request-bytes`, and limits how long a transaction holds up other clients.
+const RESTORE_KEYS_BYTES: usize = 1 << 20;
 /// Upper estimate of what a transaction needs for one key beside the key and the value, in bytes: the tags and
 /// lengths of a condition and a put, and the lease.
 const FRAMING_BYTES: usize = 48;

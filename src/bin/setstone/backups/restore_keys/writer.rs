@@ -7,12 +7,14 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use setstone::client::txn::{created, get};
 use setstone::client::{self, Client, Consistency, Range, Refusal, Txn};
 use setstone::{Error, ErrorKind};
-use setstone_types::limits::RESTORE_KEYS_READS;
 
 use super::Wish;
 use super::plan::{BatchLimits, Outcome, Present, Saved};
 use super::report::Report;
 use crate::exit::{Exit, Failure};
+
+/// Number of existing keys, or of leases, that are read at the same time. So many values are in memory.
+const RESTORE_KEYS_READS: usize = 16;
 
 /// A key to write, and its outcome if the write succeeds.
 type Planned<'a> = (&'a Saved, Outcome);

@@ -14,6 +14,11 @@ use rustix::io::Errno;
 use setstone_storage::etcd_files::MARKER;
 use setstone_types::limits;
 
+/// Maximum size of an entry in etcd's log that adds a founder, in bytes. It has a name and some URLs.
+const ETCD_FOUNDER_BYTES: usize = 64 << 10;
+/// Maximum size of a record in etcd's log, in bytes. A record holds one request, for which etcd advises at most 10 MiB. The
+/// limit keeps a damaged length from taking all memory.
+const ETCD_LOG_RECORD_BYTES: u64 = 256 << 20;
 const METADATA: i64 = 1;
 const ENTRY: i64 = 2;
 const STATE: i64 = 3;
@@ -161,7 +166,7 @@ impl Scan {
             && founders.len() < limits::PEERS
         {
             let change: Change = decode(entry.data.clone())?;
-            if change.member.len() > limits::ETCD_FOUNDER_BYTES {
+            if change.member.len() > ETCD_FOUNDER_BYTES {
                 return Err(format!("a member is described in {} bytes", change.member.len()));
             }
             // Copied, because a slice would keep its whole record.
@@ -194,7 +199,7 @@ fn next_record(file: &mut Take<impl Read>, data_bytes: u64) -> Result<Option<Rec
     let head = u64::from_le_bytes(head.try_into().map_err(|_| TORN)?);
     // The highest bit announces padding, whose length is in the lowest bits of the same byte.
     let (length, padding) = (head & ((1 << 56) - 1), if head >> 63 == 1 { head >> 56 & 7 } else { 0 });
-    if length > limits::ETCD_LOG_RECORD_BYTES {
+    if length > ETCD_LOG_RECORD_BYTES {
         return Err(format!("a record claims to have {length} bytes"));
     }
     let mut frame = take(file, length + padding)?;
@@ -271,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_founder_has_a_limit() {
-        for (bytes, fits) in [(limits::ETCD_FOUNDER_BYTES, true), (limits::ETCD_FOUNDER_BYTES + 1, false)] {
+        for (bytes, fits) in [(ETCD_FOUNDER_BYTES, true), (ETCD_FOUNDER_BYTES + 1, false)] {
             let data = Change { kind: ADD_VOTER, member: vec![b' '; bytes].into() }.encode_to_vec().into();
             assert_eq!(
                 Scan::default().note_founder(&Entry { kind: MEMBERSHIP, index: 1, data }).is_ok(),
