@@ -4,22 +4,29 @@ use super::{pages, prose, root, versions};
 
 /// The page that a message, an alert or a manifest of a release names, the heading, and words of the answer.
 /// Installed releases keep naming these places, so never remove a row.
-const NAMED: [(&str, &str, &str); 17] = [
+const NAMED: [(&str, &str, &str); 24] = [
     ("docs/backup.md", "Automatic backups", "--backup-to"),
     ("docs/configuration.md", "A member", "SETSTONE_"),
     ("docs/disasters.md", "A lost majority", "setstone recover"),
     ("docs/disasters.md", "A member that differs", "empty volume"),
     ("docs/disasters.md", "A total loss", "setstone bootstrap"),
+    ("docs/disasters.md", "Members that started alone", "--peers"),
     ("docs/errors.md", "A full store", "alarm disarm"),
+    ("docs/errors.md", "Problem codes", "no_leader"),
+    ("docs/export.md", "", "jq"),
+    ("docs/operating.md", "A full volume", "volume_short"),
     ("docs/operating.md", "Alarms", "Cleared by"),
     ("docs/operating.md", "Compaction near the quota", "--compact-near-quota"),
     ("docs/operating.md", "Memory for keys and history", "memory_short"),
     ("docs/operating.md", "Repair", "damaged on every member"),
     ("docs/production.md", "Sizing", "256 MiB"),
+    ("docs/reference/kubernetes.md", "Add peer TLS", "auth.peer.secureTransport"),
+    ("docs/reference/kubernetes.md", "Data outside the claim", "data_not_on_volume"),
     ("docs/upgrading.md", "A standby below level 5", "CORRUPT"),
     ("docs/upgrading.md", "Skipped deletions", "Repeat the deletions"),
     ("docs/zones.md", "", "kubectl delete"),
     ("docs/zones.md", "", "standby"),
+    ("docs/zones.md", "When one node or zone holds the quorum", "kubectl delete"),
     ("k8s/README.md", "Settings", "settings per revision"),
     ("k8s/README.md", "Switch to Parallel", "--cascade=orphan"),
 ];
@@ -43,7 +50,7 @@ fn only_the_upgrade_guide_names_versions_and_levels() {
     let names: Vec<_> =
         releases.into_iter().map(|release| release.number).chain([this.number]).chain(levels).collect();
     // The design and the life test describe how versions work together.
-    let exempt = ["docs/upgrading.md", "docs/design/", "docs/life.md"];
+    let exempt = ["docs/upgrading.md", "docs/older-versions.md", "docs/design/", "docs/life.md"];
     let is_manual = |page: &str| {
         ["README.md", "docs/", "k8s/"].iter().any(|start| page.starts_with(start))
             && !exempt.iter().any(|start| page.starts_with(start))
