@@ -57,8 +57,7 @@ fn only_the_upgrade_guide_names_versions_and_levels() {
     };
     let mut wrong = Vec::new();
     for (page, text) in pages().into_iter().filter(|(page, _)| is_manual(page)) {
-        // A figure may say which version it was measured on.
-        let text = prose(&text).join(" ").replace("on Setstone 0.", "").replace(['[', '('], " ");
+        let text = prose(&text).join(" ").replace(['[', '('], " ");
         let found = names.iter().filter(|name| text.contains(&format!(" {name}")));
         wrong.extend(found.map(|name| format!("{page}: {name}")));
     }
