@@ -128,6 +128,9 @@ impl Builder {
     }
 
     /// Sets the number of the member's own worker threads. The default is half of the cores, from 1 to 4.
+    ///
+    /// One thread applies all writes, and idle threads end after 20 ms, so that the member's memory stays in
+    /// few of glibc's arenas.
     pub fn worker_threads(mut self, count: usize) -> Self {
         self.workers = Some(count);
         self

@@ -1,4 +1,4 @@
-//! Clients without retries beside a firewall rule between members. `docs/performance.md` has the figures.
+//! Clients without retries beside a firewall rule between members. `benches/README.md` has the figures.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

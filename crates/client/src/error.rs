@@ -20,6 +20,9 @@ use crate::mvcc::command::{Refusal, Rejection};
 /// * [`is_retryable`](Error::is_retryable): can the caller safely repeat the request?
 /// * [`is_outcome_unknown`](Error::is_outcome_unknown): may a failed write have taken effect?
 ///
+/// If a call times out during a retry, its error reports the failure of the previous attempt, such as a
+/// refused TLS handshake.
+///
 /// A read cannot settle an unknown outcome, because the write may take effect after the read. Instead, make the write
 /// safe to repeat: store a request ID in the same transaction, and write only if that ID is missing.
 ///

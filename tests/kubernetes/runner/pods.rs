@@ -169,7 +169,7 @@ pub fn parallel(run: &mut Run) -> Step {
     run.check()
 }
 
-/// The settings that `k8s/README.md` recommends for clients that list the pods' names.
+/// The settings that the Kubernetes reference recommends for clients that list the pods' names.
 pub fn paced(run: &mut Run) -> Step {
     first_install(run, "k8s/base", "first install, Parallel with minReadySeconds", LONG, &|object| {
         if object["kind"] == "StatefulSet" {

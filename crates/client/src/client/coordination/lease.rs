@@ -29,6 +29,9 @@ const ATTEMPTS_PER_TTL: u32 = 10;
 /// Dropping the value only stops the renewal. The keys stay until the lease expires, as if the program had
 /// died. [`KeptLease::revoke`] deletes them at once.
 ///
+/// If a member does not answer for a tenth of the time to live, the client asks the next one. The client's
+/// clock may stop while its machine is suspended; only fencing protects your data then.
+///
 /// ```no_run
 /// # use setstone_client as setstone;
 /// use std::time::Duration;

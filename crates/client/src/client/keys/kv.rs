@@ -405,6 +405,8 @@ pub trait Kv: Client {
     /// waits for the record of one that has returned. An error or a panic is logged, and the run is repeated after a pause that
     /// doubles from 0.1 s up to the interval, which counts as 10 s at least and 5 min at most. Missed intervals cause one run
     /// together. Another instance takes over 10 s after one has died, and continues by its own clock.
+    /// The instances take turns to repeat a failed run. A run is also repeated after a crash before its
+    /// record.
     ///
     /// # Errors
     /// It returns only with an error: those of [`Kv::singleton_until_ok`], and [`Error::Invalid`] for an interval below 1 ms.

@@ -15,6 +15,10 @@ const RESTARTS: usize = 3;
 ///
 /// They need no leader, and can miss writes that were acknowledged, even the caller's own. There is no bound on their age
 /// while the member is cut off. [`Ranges`](crate::client::toolkit::Ranges) has further reads.
+///
+/// An embedded member answers a `get` on the caller's thread if the value is in its cache (`engine-cache`,
+/// default 6 MiB) and takes at most a page of 4 KiB. A single member answers its linearizable `get` in the
+/// same way. Such a read never blocks the thread, and a loop of them lets other tasks run.
 pub struct LocalReads<'a, C: ?Sized>(pub(crate) &'a C);
 
 impl<C: ?Sized> fmt::Debug for LocalReads<'_, C> {

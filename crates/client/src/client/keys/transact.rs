@@ -31,6 +31,9 @@ use crate::error::{Error, ErrorKind};
 ///
 /// All reads show the store at the revision of the first one, with the writes of this attempt. Writes wait until the
 /// closure has returned. Clones belong to the same attempt.
+///
+/// Only the first read asks the leader, but each read of a remote client is still a call. So join the reads
+/// that do not depend on each other, or read a range.
 #[derive(Clone)]
 pub struct Tx<'a>(Arc<Attempt<'a>>);
 
@@ -97,6 +100,8 @@ impl Tx<'_> {
 
     /// Writes a key, which stays attached to its lease and expires when it would have. A key that does not exist is created
     /// without a lease.
+    ///
+    /// If the transaction has not read the key, keeping its lease uses one more of its `max-txn-ops` writes.
     pub fn put_keeping_ttl(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
         self.0.keys.lock().put(bytes(key), bytes(value), Expiry::Kept);
     }

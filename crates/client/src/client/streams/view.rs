@@ -26,6 +26,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 ///
 /// Reads need no `await`. A task applies the changes of the store, a whole revision at a time, and reads all values
 /// again after a compaction or a restore has overtaken it. Clones share the values; the task ends with the last one.
+/// It also reads all values again if it finds that it is connected to another store.
 ///
 /// A view shows the past: usually by a millisecond, and for as long as the store is unreachable.
 /// [`revision`](View::revision) and [`error`](View::error) tell how far. To see a write, pass its revision to

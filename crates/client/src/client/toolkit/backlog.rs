@@ -49,6 +49,8 @@ pub struct JobCounts {
     /// it was set aside. It is serialized as `oldest_waiting_seconds`.
     ///
     /// `None` if no job waits, or if the first one has no time, as after a push by an earlier version.
+    /// A job also loses its time if an earlier version moves it, or if its worker dies in the tenth attempt
+    /// or later.
     pub oldest_waiting: Option<Duration>,
 }
 

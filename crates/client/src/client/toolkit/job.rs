@@ -30,6 +30,10 @@ const QUEUE_UNWATCHED: Duration = Duration::from_millis(250);
 /// The client renews the claim until the job is completed, released or dropped, or reaches its time limit. A job that is
 /// dropped has failed. It returns at once after its first failure, and backs off after later ones.
 /// [`Queue::with_backoff`](super::Queue::with_backoff) sets the delays.
+///
+/// If the embedded member shuts down, or the queue's store loses its fence, the job is released as soon as it
+/// is dropped, and after half a second at most. At a shutdown, a handler of
+/// [`Queue::work`](super::Queue::work) first gets 2 s.
 #[must_use = "a job fails when it is dropped"]
 pub struct Job<T> {
     value: T,

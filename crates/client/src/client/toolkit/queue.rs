@@ -343,6 +343,8 @@ impl<T: Serialize + DeserializeOwned> Queue<T> {
     ///
     /// Workers do that while they claim or wait, by their own clocks. They keep the jobs that have no
     /// [`FailedJob::failed_at`].
+    ///
+    /// A job can stay longer by a sixteenth of `retention`, plus a minute.
     #[must_use]
     pub fn with_failed_retention(mut self, retention: Duration) -> Self {
         self.claimer.policy.retention = Some(retention);
