@@ -7,8 +7,17 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Files and folders with commands that users and measurements run.
-const COMMANDS: [&str; 8] =
-    [".ci", "CONTRIBUTING.md", "Dockerfile", "README.md", "benches/in-use", "docs", "k8s", "packages"];
+const COMMANDS: [&str; 9] = [
+    ".ci",
+    "CONTRIBUTING.md",
+    "Dockerfile",
+    "README.md",
+    "benches/README.md",
+    "benches/in-use",
+    "docs",
+    "k8s",
+    "packages",
+];
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
