@@ -33,7 +33,7 @@ fn any_bytes_survive_the_round_trip_within_small_request_limits() {
     ]
     .concat();
     let member = start(&["--max-txn-ops", "10", "--max-request-bytes", "300000"]);
-    assert_eq!(stdout(&import(&member, &[], &text)), "Imported 323 of 323 keys: 323 missing\n");
+    assert!(stdout(&import(&member, &[], &text)).starts_with("Imported 323 of 323 keys: 323 missing\n"));
     assert_eq!(member.must("get ffff --hex --value-only"), "c300\n");
     assert!(stdout(&member.run(&["export", ""])) == text);
     let report = json(&import(&member, &["--json"], member.run(&["export", "", "--hex"]).stdout));

@@ -1,4 +1,4 @@
-//! Memory of `export` and `import` with a million keys. `SETSTONE_BIN` names an optimized binary.
+//! Memory of `export`, `import`, `cp` and the restore of a prefix with a million keys. `SETSTONE_BIN` names an optimized binary.
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, BufWriter};
@@ -47,5 +47,15 @@ fn a_million_keys_are_exported_and_imported_in_128_mib() {
         within_memory(&member, &["export", "/app/"], &array, &exported);
         let lines = BufReader::new(File::open(&exported).unwrap()).lines().map(Result::unwrap);
         assert!(lines.eq((0..KEYS).map(line)));
+        if source == "-" {
+            continue;
+        }
+        let backup = directory.path().join("backup.db").display().to_string();
+        member.must(&format!("snapshot save {backup}"));
+        for command in
+            [&["cp", "/app/", "/copy/"][..], &["snapshot", "restore", &backup, "--prefix", "/app/"]]
+        {
+            within_memory(&member, &[command, &["--prune", "--yes"]].concat(), &array, &report);
+        }
     }
 }

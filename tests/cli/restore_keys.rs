@@ -1,5 +1,7 @@
 //! `snapshot restore --prefix`: keys come back by ordinary writes, from a backup and from the history.
 
+mod pruning;
+
 use std::collections::BTreeMap;
 use std::net::{Shutdown, TcpStream};
 
@@ -106,7 +108,8 @@ fn missing_keys_come_back_and_others_only_with_overwrite() {
 
         let dry = store.json(&restore, "--prefix p/ --overwrite --dry-run");
         assert_eq!(counts(&dry), json!({"created": 1, "overwritten": 2, "identical": 1}), "{source:?}");
-        assert_eq!(dry["keys"].as_array().unwrap().len(), 3, "{dry}");
+        assert_eq!(dry["keys"].as_array().unwrap().len(), 4, "{dry}");
+        assert_eq!(dry["keys"][0], json!({"key": "p/later", "lease": "0", "outcome": "extra"}));
         let dry = store.member.must(&format!("{restore} --prefix p/ --dry-run"));
         assert!(dry.contains("missing: p/deleted\n") && dry.contains("Would restore 1 of 4 keys"), "{dry}");
         let unconfirmed = store.run(&restore, "--prefix p/ --overwrite");

@@ -138,6 +138,33 @@ fn work_on_a_backup_shows_on_a_terminal() {
 }
 
 #[test]
+fn pruning_asks_with_the_count_and_the_revision_of_the_source() {
+    let member = Member::start(&["--memory"]);
+    for key in ["from/a", "to/a", "to/b", "to/c"] {
+        member.must(&format!("put {key} {key}"));
+    }
+    for (answer, exit, keys) in [("n\n", 1, "to/a\nto/b\nto/c\n"), ("y\n", 0, "to/a\n")] {
+        let mut session = Session::start(&[
+            "cp",
+            "from/",
+            "to/",
+            "--overwrite",
+            "--prune",
+            "--endpoints",
+            &member.endpoint,
+        ]);
+        let question = session.until("[y/N]");
+        assert!(
+            question.contains("overwrites 1 key and deletes 2 keys") && question.contains("revision 5"),
+            "{question}"
+        );
+        session.keyboard.write_all(answer.as_bytes()).unwrap();
+        assert_eq!(block_on(session.process.exit_code()), exit);
+        assert_eq!(member.must("ls to/"), keys);
+    }
+}
+
+#[test]
 fn a_command_under_a_lock_keeps_its_terminal() {
     let member = Member::start(&["--memory"]);
     let script =

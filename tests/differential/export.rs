@@ -16,7 +16,7 @@ async fn keys_are_imported_listed_and_exported_on_etcd() {
     let text = (0..300).map(line).collect::<String>() + "{\"key_hex\":\"702fff\",\"value_hex\":\"00ff\"}\n";
 
     let done = run_with_input(&mut ours(&["import", "-"]), &text);
-    assert_eq!(stdout(&done), "Imported 301 of 301 keys: 301 missing\n", "{done:?}");
+    assert!(stdout(&done).starts_with("Imported 301 of 301 keys: 301 missing\n"), "{done:?}");
     assert!(succeeds(&mut ours(&["export", "p/"])).lines().eq(text.lines()));
     assert_eq!(succeeds(&mut ours(&["ls", "p/"])).trim_end(), "p/0/\np/1/\np/2/\np/\\xff");
 

@@ -22,6 +22,8 @@ pub enum Exit {
     NotFound = 3,
     /// A write was sent, but no response came. It may or may not have happened.
     OutcomeUnknown = 4,
+    /// `--dry-run --check` found a difference.
+    Differs = 5,
     /// `serve`: the configuration is invalid.
     Config = 10,
     /// `serve`, `check`: another process uses the data directory.
@@ -39,6 +41,7 @@ Exit codes:
   2   invalid arguments
   3   get: no such key
   4   a write was sent, but no response came; it may or may not have happened
+  5   --dry-run --check: the store differs from the source
   10  serve: invalid configuration, or a file that it names cannot be used
   11  serve, check: another process uses the data directory
   12  serve, check, snapshot: data of another cluster or pod, damaged data, or an unknown format";
@@ -135,6 +138,7 @@ mod tests {
             Exit::Usage,
             Exit::NotFound,
             Exit::OutcomeUnknown,
+            Exit::Differs,
             Exit::Config,
             Exit::Locked,
             Exit::Disk,

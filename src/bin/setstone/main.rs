@@ -16,7 +16,7 @@
 //! | `bench` | the load generator |
 //! | `etcdctl` | commands, flags and variables of etcdctl |
 //! | `data` | read and write keys, leases and locks |
-//! | `backups`, `disks` | save and restore backups, and import keys; verify and recover data directories |
+//! | `backups`, `disks` | save and restore backups, and import and copy keys; verify and recover data directories |
 //! | `standby`, `migrate` | keep a standby; move from etcd |
 //! | `tools` | the playground and the fuzzers |
 
@@ -60,7 +60,7 @@ use setstone::config::duration;
 use setstone_types::identity::Level;
 
 use self::access::{auth, role, user};
-use self::backups::{import, snapshot};
+use self::backups::{copy, import, snapshot};
 use self::cluster::{alarm, defrag, events, log_level, members, status, top};
 use self::data::{
     compact, del, du, elect, export, get, history, lease, limit, lock, lock_guard, ls, put, txn, watch,
@@ -244,6 +244,7 @@ enum Command {
     Ls(ls::Arguments),
     Export(export::Arguments),
     Import(import::Arguments),
+    Cp(copy::Arguments),
     Put(put::Arguments),
     Del(del::Arguments),
     Txn(txn::Arguments),
@@ -380,6 +381,7 @@ fn run(cli: Cli, out: &mut dyn Write) -> Result<Exit, Failure> {
         Command::Ls(arguments) => wait(ls::run(&arguments, global, out)),
         Command::Export(arguments) => wait(export::run(&arguments, global, out)),
         Command::Import(arguments) => wait(import::run(arguments, global, out)),
+        Command::Cp(arguments) => wait(copy::run(arguments, global, out)),
         Command::Put(arguments) => wait(put::run(arguments, global, out)),
         Command::Del(arguments) => wait(del::run(arguments, global, out)),
         Command::Txn(arguments) => wait(txn::run(arguments, global, out)),

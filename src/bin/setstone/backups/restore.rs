@@ -20,7 +20,7 @@ use setstone_env::clock::SystemClock;
 use setstone_env::tasks::Threads;
 use setstone_types::identity::ClusterId;
 
-use super::restore_keys::{self, Wish};
+use super::restore_keys::{Flags, Target, Wish};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::inputs::saved::{KeyOption, Moment};
@@ -32,14 +32,15 @@ pub(crate) const HELP: &str = "\
 All members change at the same moment, and no member stops. Clients use the present content until then. If the
 upload breaks off or the file is damaged, nothing changes.
 
-With --prefix, only those keys come back, as ordinary writes, and all others stay. That is not atomic, and can be
-run again.
+With --prefix, only those keys come back, as ordinary writes, and all others stay. Keys that were created since
+are reported, and --prune deletes them. A change that fits into one transaction is atomic. A larger one can be run again.
 
 Examples:
   setstone --endpoints a:2379,b:2379,c:2379 snapshot restore backup.db
   setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --dry-run
   setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --prefix /app/
-  setstone snapshot restore --at 4711 --prefix /app/       from the store's own history";
+  setstone snapshot restore --at 4711 --prefix /app/       from the store's own history
+  setstone snapshot restore s3://backups/production --at '1 hour ago' --prefix /app/ --overwrite --prune";
 
 #[derive(Args, Clone, Debug)]
 // The comments are clap's help, which is plain text.
@@ -59,9 +60,15 @@ pub(crate) struct Arguments {
     /// With --prefix: also give existing keys their saved value
     #[arg(long, requires = "prefix")]
     overwrite: bool,
+    /// With --prefix: also delete the keys that did not exist then
+    #[arg(long, requires = "prefix")]
+    prune: bool,
     /// Only say what would change
     #[arg(long)]
     dry_run: bool,
+    /// With --prefix and --dry-run: exit with 5 if a key is missing or differs, or if --prune would delete one
+    #[arg(long, requires_all = ["prefix", "dry_run"])]
+    check: bool,
     /// Replace the content without a question
     #[arg(long)]
     yes: bool,
@@ -90,25 +97,21 @@ pub(crate) async fn run(
              writes a data directory",
         ));
     }
-    let Arguments { overwrite, dry_run, yes, .. } = *arguments;
-    let prefix = arguments.prefix.clone().map(|prefix| prefix.into_encoded_bytes().into());
-    let wish = prefix.map(|prefix| Wish { prefix, overwrite, dry_run, yes });
-    let Some(place) = &arguments.place else {
-        let (Some(wish), Some(At::Revision(revision))) = (&wish, arguments.moment.at) else {
-            return Err(Failure::usage(
-                "name a backup, or a revision of the store with --at; the store knows no times",
-            ));
-        };
-        return restore_keys::from_history(revision, wish, global, out).await;
-    };
+    let Arguments { overwrite, prune, dry_run, check, yes, .. } = *arguments;
+    if let Some(prefix) = arguments.prefix.clone() {
+        let flags = Flags { overwrite, prune, dry_run, check, yes };
+        return restore_prefix(
+            arguments,
+            &Wish::new(prefix.into_encoded_bytes().into(), flags)?,
+            global,
+            out,
+        )
+        .await;
+    }
+    let place = arguments.place.as_ref().ok_or_else(|| Failure::usage("name a backup"))?;
     let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
     let unreadable = |error| Failure::backup(saved.path(), &error);
-    // Both read everything first, so that a damaged backup changes nothing.
-    if let Some(wish) = &wish {
-        let (_, content) =
-            Working::during("verifying the backup", || saved.existing()).map_err(unreadable)?;
-        return restore_keys::from_backup(content, wish, global, out).await;
-    }
+    // This reads everything first, so that a damaged backup changes nothing.
     let (survey, content) =
         Working::during("verifying the backup", || saved.for_rewrite()).map_err(unreadable)?;
     let store = global.client()?;
@@ -145,6 +148,30 @@ pub(crate) async fn run(
     );
     output::print_answer(out, global, &answer, document, &text)?;
     Ok(Exit::Ok)
+}
+
+async fn restore_prefix(
+    arguments: &Arguments,
+    wish: &Wish,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    match (&arguments.place, arguments.moment.at) {
+        (Some(place), _) => {
+            if place.is_standard() {
+                wish.refuse_pruning_by_pipe()?;
+            }
+            let target = Target::open(wish, global).await?;
+            let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
+            target.restore_backup(&saved, out).await
+        }
+        (None, Some(At::Revision(revision))) => {
+            Target::open(wish, global).await?.restore_history(revision, out).await
+        }
+        (None, _) => Err(Failure::usage(
+            "name a backup, or a revision of the store with --at; the store knows no times",
+        )),
+    }
 }
 
 /// Records that the cluster has taken over from another one, if both make their backups to this folder.

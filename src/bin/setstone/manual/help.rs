@@ -8,7 +8,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Read and write", &["get", "ls", "put", "del", "txn", "watch", "history", "lease", "lock", "elect"]),
     ("Inspect a cluster", &["status", "top", "du", "events", "log-level", "bench"]),
     ("Maintain a cluster", &["members", "compact", "defrag", "alarm", "limit"]),
-    ("Back up and move", &["snapshot", "export", "import", "standby", "migrate"]),
+    ("Back up and move", &["snapshot", "export", "import", "cp", "standby", "migrate"]),
     ("Recover", &["check", "recover", "bootstrap"]),
     ("Control access", &["auth", "user", "role"]),
 ];

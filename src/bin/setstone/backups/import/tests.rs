@@ -28,7 +28,11 @@ fn every_layout_and_encoding_gives_the_same_keys() {
     ] {
         for input in encodings(&text) {
             let pairs = stage(input.as_slice()).unwrap().pairs().map(Result::unwrap);
-            assert_eq!(pairs.map(|pair| (pair.key, pair.value)).collect::<Vec<_>>(), expected, "{text}");
+            assert_eq!(
+                pairs.map(|pair| (pair.key.to_vec(), pair.value.to_vec())).collect::<Vec<_>>(),
+                expected,
+                "{text}"
+            );
         }
     }
     for input in ["", "\n", "\u{feff}", "[]"].into_iter().flat_map(encodings) {

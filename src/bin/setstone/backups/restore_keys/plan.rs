@@ -1,30 +1,64 @@
 //! Decides what happens to a saved key, and how many keys go into one request. Pure.
 
+use std::io;
+
 use bytes::Bytes;
-use setstone::client::{Put, Refusal};
+use setstone::client::{KeyValue, Put, Refusal};
 use setstone::internal::error::Reason;
 use setstone::{Error, ErrorKind};
 use setstone_types::limits::TXN_OPERATIONS;
 
+use super::wish::Origin;
+
 /// Maximum size of the keys and values in one transaction, in bytes; a larger key has a request of its own. It is
 /// below etcd's default `--max-request-bytes`, and limits how long a transaction holds up other clients.
 const RESTORE_KEYS_BYTES: usize = 1 << 20;
+/// Number of existing keys, or of leases, that are read at the same time. So many values are in memory.
+pub(super) const RESTORE_KEYS_READS: usize = 16;
 /// Upper estimate of what a transaction needs for one key beside the key and the value, in bytes: the tags and
 /// lengths of a condition and a put, and the lease.
 const FRAMING_BYTES: usize = 48;
 
-/// A key as the backup, the history or an export has it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::backups) struct Saved {
+/// The library keeps queues and single tasks below this, in any keyspace.
+const RESERVED: &[u8] = b".setstone/";
+
+pub(crate) fn is_reserved(key: &[u8]) -> bool {
+    key.windows(RESERVED.len()).any(|part| part == RESERVED)
+}
+
+/// A key as a source has it.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub(crate) struct Saved {
+    #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
+    #[prost(int64, tag = "3")]
     pub lease: i64,
+    /// Its line in an export.
+    #[prost(uint64, tag = "4")]
+    pub line: u64,
+    /// Whether the source leaves it out. It is then neither written nor deleted.
+    #[prost(bool, tag = "5")]
+    pub is_skipped: bool,
+    /// Whether this is a deletion in the history of a backup.
+    #[prost(bool, tag = "6")]
+    pub is_deleted: bool,
 }
 
 impl Saved {
     /// Copies the bytes, which may be slices of much larger buffers.
-    pub(super) fn new(key: &[u8], value: &[u8], lease: i64) -> Self {
-        Self { key: Bytes::copy_from_slice(key), value: Bytes::copy_from_slice(value), lease }
+    pub(crate) fn new(key: &[u8], value: &[u8], lease: i64) -> Self {
+        Self {
+            key: Bytes::copy_from_slice(key),
+            value: Bytes::copy_from_slice(value),
+            lease,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn skipped(key: Bytes) -> Self {
+        Self { key, is_skipped: true, ..Self::default() }
     }
 
     pub(super) fn put(&self) -> Put {
@@ -37,47 +71,111 @@ impl Saved {
     }
 }
 
-/// State of a saved key in the store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Present {
-    Missing,
-    /// It has the saved value and lease.
-    Identical,
-    Different,
+/// Returns the keys that exist after all changes, which are sorted by key and then by age.
+pub(super) fn existing(
+    changes: impl Iterator<Item = io::Result<Saved>>,
+) -> impl Iterator<Item = io::Result<Saved>> {
+    let mut changes = changes.peekable();
+    std::iter::from_fn(move || {
+        loop {
+            let change = changes.next()?;
+            let is_past = change.as_ref().is_ok_and(|change| {
+                change.is_deleted || matches!(changes.peek(), Some(Ok(next)) if next.key == change.key)
+            });
+            if !is_past {
+                return Some(change);
+            }
+        }
+    })
 }
 
-/// What happens to a saved key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// A key, and its outcome if the store takes the write.
+#[derive(Clone, prost::Message)]
+pub(super) struct Change {
+    #[prost(message, required, tag = "1")]
+    pub saved: Saved,
+    #[prost(enumeration = "Outcome", tag = "2")]
+    pub outcome: i32,
+    /// For a key that the source lacks, the revision of its last write.
+    #[prost(int64, tag = "3")]
+    pub revision: i64,
+}
+
+impl Change {
+    /// Returns the revision that the key must still have for the change to happen; 0 if it must still be missing.
+    pub(super) fn guard(&self, overwrite: bool) -> Option<i64> {
+        (self.outcome() == Outcome::Deleted || !overwrite).then_some(self.revision)
+    }
+}
+
+/// Decides about the keys that the source lacks.
+pub(super) struct Pruning<'a> {
+    pub prefix: &'a [u8],
+    pub origin: Origin,
+    /// With `--prune`, the revision at which the command began.
+    pub began: Option<i64>,
+}
+
+impl Pruning<'_> {
+    pub(super) fn of(&self, kv: &KeyValue) -> Outcome {
+        let mut names = kv.key.get(self.prefix.len()..).unwrap_or_default().split(|byte| *byte == b'/');
+        let is_hidden = self.origin == Origin::Directory && names.any(|name| name.starts_with(b"."));
+        match self.began {
+            _ if kv.lease != 0 || is_hidden || is_reserved(&kv.key) => Outcome::Spared,
+            Some(began) if kv.mod_revision > began => Outcome::Spared,
+            Some(_) => Outcome::Deleted,
+            None => Outcome::Extra,
+        }
+    }
+}
+
+/// What happens to a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, prost::Enumeration)]
+#[repr(i32)]
 pub(super) enum Outcome {
     /// It was missing, and is written.
-    Created,
+    Created = 0,
     /// It differed, and is written.
-    Overwritten,
+    Overwritten = 1,
     /// It has the saved value and lease already.
-    Identical,
+    Identical = 2,
     /// It differs, and stays.
-    Kept,
+    Kept = 3,
     /// Its lease has ended. Without a lease the key would stay forever, as a lock that is never released.
-    LeaseEnded,
+    LeaseEnded = 4,
     /// The members take no request of its size.
-    TooLarge,
+    TooLarge = 5,
     /// The user may not write it with its lease.
-    Denied,
+    Denied = 6,
+    /// The source leaves it out.
+    Skipped = 7,
+    /// The source lacks it, and it is deleted.
+    Deleted = 8,
+    /// The source lacks it, and `--prune` would delete it.
+    Extra = 9,
+    /// The source lacks it, and even `--prune` leaves it.
+    Spared = 10,
 }
 
 impl Outcome {
-    /// Returns the outcome of a key if its lease exists and the store takes the write.
-    pub(super) fn of(present: Present, overwrite: bool) -> Self {
+    /// Returns the outcome of a key of the source if its lease exists and the store takes the write.
+    pub(super) fn of(saved: &Saved, present: Option<&KeyValue>, overwrite: bool) -> Self {
         match present {
-            Present::Missing => Self::Created,
-            Present::Identical => Self::Identical,
-            Present::Different if overwrite => Self::Overwritten,
-            Present::Different => Self::Kept,
+            _ if saved.is_skipped => Self::Skipped,
+            None => Self::Created,
+            Some(kv) if kv.value == saved.value && kv.lease == saved.lease => Self::Identical,
+            Some(_) if overwrite => Self::Overwritten,
+            Some(_) => Self::Kept,
         }
     }
 
     pub(super) fn is_write(self) -> bool {
-        matches!(self, Self::Created | Self::Overwritten)
+        matches!(self, Self::Created | Self::Overwritten | Self::Deleted)
+    }
+
+    /// Returns the outcome of a write whose key another client has written first.
+    pub(super) fn when_overtaken(self) -> Self {
+        if self == Self::Deleted { Self::Spared } else { Self::Kept }
     }
 
     /// Returns the outcome of a key whose write was refused, if the reason concerns only this key.
@@ -159,6 +257,23 @@ mod tests {
                 }
                 assert_eq!(count, 1, "{error}");
             }
+        }
+    }
+
+    #[test]
+    fn pruning_spares_leases_reserved_and_hidden_names_and_new_writes() {
+        use Outcome::{Deleted, Extra, Spared};
+        for (key, lease, mod_revision, origin, began, expected) in [
+            ("/.p/a", 0, 5, Origin::Directory, Some(5), Deleted),
+            ("/.p/a", 0, 6, Origin::Directory, Some(5), Spared),
+            ("/.p/a", 0, 6, Origin::Directory, None, Extra),
+            ("/.p/a", 7, 5, Origin::File, Some(5), Spared),
+            ("/.p/a/.b/c", 0, 5, Origin::Directory, Some(5), Spared),
+            ("/.p/a/.b/c", 0, 5, Origin::File, Some(5), Deleted),
+            ("/.p/a/shop:.setstone/tasks/t", 0, 5, Origin::Revision(2), Some(5), Spared),
+        ] {
+            let kv = KeyValue { key: key.into(), lease, mod_revision, ..KeyValue::default() };
+            assert_eq!(Pruning { prefix: b"/.p/", origin, began }.of(&kv), expected, "{kv:?} {origin:?}");
         }
     }
 

@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
-use serde_json::{Map, Value};
+use serde_json::Map;
 
 use super::plan::{Outcome, Saved};
-use super::{Origin, Wish};
+use super::wish::{Origin, Wish};
 use crate::exit::{Exit, Failure};
 use crate::printing::output::{self, counted};
 use crate::printing::text::{Encoding, write_json};
 
-const OUTCOMES: [Outcome; 7] = [
+/// The outcomes of the keys that the source gives.
+const OF_SOURCE: [Outcome; 7] = [
     Outcome::Created,
     Outcome::Overwritten,
     Outcome::Identical,
@@ -20,6 +21,11 @@ const OUTCOMES: [Outcome; 7] = [
     Outcome::TooLarge,
     Outcome::Denied,
 ];
+
+const OTHERS: [Outcome; 4] = [Outcome::Skipped, Outcome::Deleted, Outcome::Extra, Outcome::Spared];
+
+/// Number of keys that the summary names among those that the source lacks.
+const NAMED_EXTRA_KEYS: usize = 3;
 
 /// Start of the JSON document. The counts follow the list.
 const JSON_START: &str = "{\"keys\":[";
@@ -34,6 +40,10 @@ fn names(outcome: Outcome) -> (&'static str, &'static str) {
         Outcome::LeaseEnded => ("lease_ended", "skipped because the lease has ended"),
         Outcome::TooLarge => ("too_large", "too large"),
         Outcome::Denied => ("denied", "not permitted"),
+        Outcome::Skipped => ("skipped", "skipped"),
+        Outcome::Deleted => ("deleted", "to delete"),
+        Outcome::Extra => ("extra", "not in the source"),
+        Outcome::Spared => ("spared", "not in the source, and spared"),
     }
 }
 
@@ -44,20 +54,46 @@ pub(super) struct Report<'a> {
     out: &'a mut dyn Write,
     counts: BTreeMap<Outcome, i64>,
     has_listed: bool,
+    transactions: i64,
+    first_extra_keys: Vec<String>,
 }
 
 impl<'a> Report<'a> {
     pub(super) fn new(wish: &'a Wish, origin: Origin, json: bool, out: &'a mut dyn Write) -> Self {
-        Self { wish, origin, json, out, counts: BTreeMap::new(), has_listed: false }
+        let counts = BTreeMap::new();
+        Self {
+            wish,
+            origin,
+            json,
+            out,
+            counts,
+            has_listed: false,
+            transactions: 0,
+            first_extra_keys: Vec::new(),
+        }
+    }
+
+    pub(super) fn add_identical(&mut self, count: i64) {
+        if count > 0 {
+            self.counts.insert(Outcome::Identical, count);
+        }
+    }
+
+    /// Counts a transaction that has succeeded, or that a dry run would send.
+    pub(super) fn add_transaction(&mut self) {
+        self.transactions += 1;
     }
 
     /// Counts a key. Lists it if it could not be written, and in a dry run if it is not identical.
     pub(super) fn add(&mut self, saved: &Saved, outcome: Outcome) -> Result<(), Failure> {
         *self.counts.entry(outcome).or_default() += 1;
+        if outcome == Outcome::Extra && self.first_extra_keys.len() < NAMED_EXTRA_KEYS {
+            self.first_extra_keys.push(Encoding::Text.show(&saved.key));
+        }
         let is_listed = match outcome {
             Outcome::Identical => false,
-            Outcome::Created | Outcome::Overwritten | Outcome::Kept => self.wish.dry_run,
             Outcome::LeaseEnded | Outcome::TooLarge | Outcome::Denied => true,
+            _ => self.wish.flags.dry_run,
         };
         if !is_listed {
             return Ok(());
@@ -86,11 +122,15 @@ impl<'a> Report<'a> {
         if self.json {
             self.print_json(result.is_ok())?;
         } else {
-            let summary = self.summary();
-            writeln!(self.out, "{summary}")?;
+            for line in [self.summary()].into_iter().chain(self.notes(result.is_ok())) {
+                writeln!(self.out, "{line}")?;
+            }
         }
-        result.map(|()| Exit::Ok).map_err(|failure| match self.written() {
-            written if written == 0 || self.wish.dry_run => failure,
+        let changed = self.written() + self.count(Outcome::Deleted);
+        let differs = changed + self.count(Outcome::Kept) > 0;
+        let exit = if self.wish.flags.check && differs { Exit::Differs } else { Exit::Ok };
+        result.map(|()| exit).map_err(|failure| match changed {
+            written if written == 0 || self.wish.flags.dry_run => failure,
             written => {
                 let text = format!(
                     "the {} is incomplete after {}, and can be run again: {failure}",
@@ -112,7 +152,7 @@ impl<'a> Report<'a> {
 
     /// Fails if the store has refused keys.
     fn check_refused(&self) -> Result<(), Failure> {
-        let too_large = if self.wish.overwrite {
+        let too_large = if self.wish.flags.overwrite {
             "raise --max-request-bytes of the members"
         } else {
             "raise --max-request-bytes of the members, or use --overwrite, whose requests are a few bytes smaller"
@@ -132,49 +172,97 @@ impl<'a> Report<'a> {
     fn verbs(&self) -> (&'static str, &'static str) {
         match self.origin {
             Origin::Revision(_) => ("restore", "Restored"),
-            Origin::File => ("import", "Imported"),
+            Origin::Prefix(_) => ("copy", "Copied"),
+            Origin::File | Origin::Directory => ("import", "Imported"),
         }
     }
 
+    /// Returns the line about the keys of the source.
     fn summary(&self) -> String {
         let prefix = Encoding::Text.show(&self.wish.prefix);
+        let total: i64 = OF_SOURCE.iter().map(|outcome| self.count(*outcome)).sum();
         let selection = match self.origin {
-            Origin::Revision(revision) if self.counts.is_empty() => {
-                return format!(
-                    "No key had the prefix \"{prefix}\" at revision {revision}; nothing was changed"
-                );
-            }
             Origin::Revision(revision) => format!(" with the prefix \"{prefix}\" from revision {revision}"),
-            Origin::File if prefix.is_empty() => String::new(),
-            Origin::File => format!(" with the prefix \"{prefix}\""),
+            Origin::Prefix(revision) => format!(" to \"{prefix}\" from revision {revision}"),
+            Origin::File | Origin::Directory if prefix.is_empty() => String::new(),
+            Origin::File | Origin::Directory => format!(" with the prefix \"{prefix}\""),
         };
-        if self.counts.is_empty() {
-            return format!("The file has no key{selection}; nothing was changed");
-        }
         let (verb, done) = self.verbs();
-        let hint = format!("\n--overwrite also {verb}s keys that differ");
-        let counts: Vec<_> =
-            self.counts.iter().map(|(outcome, count)| format!("{count} {}", names(*outcome).1)).collect();
+        if total == 0 && self.transactions == 0 {
+            let nothing = match self.origin {
+                Origin::Revision(revision) => {
+                    format!("No key had the prefix \"{prefix}\" at revision {revision}")
+                }
+                Origin::Prefix(_) => "The source has no key to copy".into(),
+                Origin::File => "The file has no key".into(),
+                Origin::Directory => "The directory has no file to import".into(),
+            };
+            return format!("{nothing}; nothing was changed");
+        }
+        let occurring = OF_SOURCE.into_iter().filter(|outcome| self.count(*outcome) > 0);
+        let counts: Vec<_> = occurring.map(|one| format!("{} {}", self.count(one), names(one).1)).collect();
         format!(
-            "{} {} of {}{selection}: {}{}",
-            if self.wish.dry_run { format!("Would {verb}") } else { done.to_owned() },
+            "{} {} of {}{selection}: {}",
+            if self.wish.flags.dry_run { format!("Would {verb}") } else { done.to_owned() },
             self.written(),
-            counted(self.counts.values().sum(), "key"),
+            counted(total, "key"),
             counts.join(", "),
-            if self.count(Outcome::Kept) > 0 { hint.as_str() } else { "" },
         )
+    }
+
+    /// Returns the lines about all other keys, and about the transactions.
+    fn notes(&self, complete: bool) -> Vec<String> {
+        let dry_run = self.wish.flags.dry_run;
+        let note = |outcome| {
+            let count = self.count(outcome);
+            let keys = counted(count, "key");
+            let line = match outcome {
+                Outcome::Skipped if self.origin == Origin::Directory => {
+                    format!("Skipped {}", counted(count, "hidden name"))
+                }
+                Outcome::Skipped => format!("Skipped {keys} with a lease or below .setstone/"),
+                Outcome::Deleted if dry_run => format!("Would delete {keys} that the source lacks"),
+                Outcome::Deleted => format!("Deleted {keys} that the source lacks"),
+                Outcome::Extra => {
+                    let more = if count > NAMED_EXTRA_KEYS as i64 { ", …" } else { "" };
+                    let named = self.first_extra_keys.join(", ");
+                    format!("Left {keys} that the source lacks, which --prune deletes: {named}{more}")
+                }
+                Outcome::Spared => {
+                    format!(
+                        "Spared {keys} that the source lacks: leased, hidden, below .setstone/, or just written"
+                    )
+                }
+                _ => "--overwrite also replaces the keys that differ".into(),
+            };
+            (count > 0).then_some(line)
+        };
+        let mut notes: Vec<_> = [Outcome::Kept].into_iter().chain(OTHERS).filter_map(note).collect();
+        let transactions = counted(self.transactions, "transaction");
+        notes.extend(match (self.transactions, dry_run) {
+            _ if !complete => None,
+            (0, _) => None,
+            (1, false) => Some("The change was atomic".into()),
+            (1, true) => Some("The change would be atomic".into()),
+            (_, false) => Some(format!("The change was not atomic: it took {transactions}")),
+            (_, true) => Some(format!("The change would not be atomic: it takes {transactions}")),
+        });
+        notes
     }
 
     fn print_json(&mut self, complete: bool) -> Result<(), Failure> {
         let mut fields = Map::new();
         Encoding::Text.put_json(&mut fields, "prefix", &self.wish.prefix);
-        if let Origin::Revision(revision) = self.origin {
+        if let Origin::Revision(revision) | Origin::Prefix(revision) = self.origin {
             fields.insert("from_revision".into(), revision.into());
         }
-        fields.insert("dry_run".into(), self.wish.dry_run.into());
+        fields.insert("dry_run".into(), self.wish.flags.dry_run.into());
         fields.insert("complete".into(), complete.into());
-        fields
-            .extend(OUTCOMES.map(|outcome| (names(outcome).0.to_owned(), Value::from(self.count(outcome)))));
+        fields.insert("atomic".into(), (complete && self.transactions <= 1).into());
+        fields.insert("transactions".into(), self.transactions.into());
+        for outcome in OF_SOURCE.into_iter().chain(OTHERS) {
+            fields.insert(names(outcome).0.into(), self.count(outcome).into());
+        }
         write!(self.out, "{}]", if self.has_listed { "" } else { JSON_START })?;
         for (name, value) in fields {
             write!(self.out, ",\"{name}\":")?;

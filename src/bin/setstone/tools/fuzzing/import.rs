@@ -33,7 +33,7 @@ pub(super) fn file(bytes: &[u8]) {
 }
 
 fn read(bytes: &[u8]) -> io::Result<Pairs> {
-    stage(bytes)?.pairs().map(|pair| pair.map(|pair| (pair.key, pair.value))).collect()
+    stage(bytes)?.pairs().map(|pair| pair.map(|pair| (pair.key.into(), pair.value.into()))).collect()
 }
 
 /// Returns the number of values, alone or in arrays; `None` if the text is not JSON.
