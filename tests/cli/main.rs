@@ -21,6 +21,7 @@ use harness::command::{assert_fails, code, json, run, run_with_input, stderr, st
 use harness::files::{edit, entries};
 use harness::{Process, Signal};
 
+mod access_files;
 mod alarms;
 mod audit;
 mod backups;
