@@ -144,6 +144,14 @@ auth:
     existingSecret: ""
     existingSecretPasswordKey: etcd-root-password
     rootPassword: ""
+  # A Job gives these roles and users exactly these rights (docs/declaring.md). They need a password for root.
+  # For example {pay: [{prefix: /pay/, access: readwrite}]}.
+  roles: {}
+  # For example {pay: {roles: [pay], existingSecret: pay-1, existingSecretPasswordKey: password}}. That key is the
+  # default. A new password needs a Secret with a new name.
+  users: {}
+  # Whether the Job also deletes the roles, users and limits that are not listed. An empty list deletes nothing.
+  prune: false
   # TLS for clients.
   client:
     secureTransport: null
@@ -165,6 +173,9 @@ auth:
     certFilename: tls.crt
     certKeyFilename: tls.key
     caFilename: ca.crt
+
+# Prefix limits, which the Job of auth.users sets. For example [{prefix: /pay/, bytes: 500Mi, keys: 100000}].
+limits: []
 
 # Without auth.rbac or auth.client.enableAuthentication, the NetworkPolicy admits clients only from the release's
 # namespace, and the chart refuses a Service with NodePort, LoadBalancer or externalIPs. true lifts both limits: every

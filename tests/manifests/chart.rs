@@ -100,6 +100,7 @@ const VALUES: &[(&str, &str)] = &[
         "{automountServiceAccountToken: false, metrics: {prometheusRule: {enabled: true}}}",
         "SetstoneLeaderWaits",
     ),
+    (super::declared::TEAMS, r#""kind":"Job""#),
     ("standby: null", r#""replicas":3"#),
     (
         "{minReadySeconds: 5, service: {trafficDistribution: PreferClose, ipFamilyPolicy: SingleStack}}",

@@ -109,6 +109,10 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("auth.rbac.existingSecretPasswordKey", USERS, "k", r#"{"key":"k","path":"root-password"}"#),
     ("auth.rbac.rootPassword", CLOSED, "secret", r#"{"etcd-root-password":"secret"}"#),
     ("auth.rbac.rootPassword", CLOSED, "secret", "SETSTONE_ROOT_PASSWORD_FILE"),
+    ("auth.roles", USERS, "{pay: [{key: k, access: read}]}", "access: read"),
+    ("auth.users", USERS, "{pay: {existingSecret: s}}", r#""items":[{"key":"password","path":"0"}],"name":"s""#),
+    ("auth.prune", "limits: [{prefix: p, keys: 1}]", "true", r#""--prune","--yes""#),
+    ("limits", "", "[{prefix: p, keys: 1000000}]", "keys: 1000000"),
     ("auth.client.secureTransport", "", "true", r#""SETSTONE_CERT_FILE":"/tls/client/tls.crt""#),
     ("auth.client.existingSecret", CLIENT_TLS, "mine", r#""secretName":"mine""#),
     ("auth.client.certFilename", CLIENT_TLS, "c", r#""SETSTONE_CERT_FILE":"/tls/client/c""#),
@@ -223,7 +227,11 @@ const EXCLUSIONS: &[(&str, &[&str])] = &[
 
 /// Path of a switch, its value for off, and the values of its feature.
 const SWITCHES: &[(&str, &str, &str)] = &[
-    ("auth.rbac.create", "false", "auth: {rbac: {rootPassword: p, existingSecretPasswordKey: k}}"),
+    (
+        "auth.rbac.create",
+        "false",
+        "auth: {rbac: {rootPassword: p, existingSecretPasswordKey: k}, users: {u: {}}}",
+    ),
     (
         "auth.client.secureTransport",
         "false",

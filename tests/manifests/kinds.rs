@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
-use k8s_openapi::api::batch::v1::CronJob;
+use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -149,6 +149,7 @@ pub fn through_its_type(document: &Value) -> Result<Value, String> {
         "ConfigMap" => again::<ConfigMap>(document),
         "CronJob" => again::<CronJob>(document),
         "Deployment" => again::<Deployment>(document),
+        "Job" => again::<Job>(document),
         "Secret" => again::<Secret>(document),
         "NetworkPolicy" => again::<NetworkPolicy>(document),
         "PrometheusRule" => again::<Operator<RuleSpec>>(document),

@@ -17,6 +17,7 @@ mod access;
 mod chart;
 mod chart_upgrades;
 mod chart_values;
+mod declared;
 mod kinds;
 mod monitoring;
 mod names;

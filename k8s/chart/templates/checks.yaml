@@ -33,7 +33,8 @@
 {{- $rules := list
   (list false "a parent chart that names it as the condition of this one" (dict "enabled" true))
   (list (or $hasUsers $set.users) "auth.rbac.rootPassword or auth.rbac.existingSecret" (dict
-    "auth.rbac.existingSecretPasswordKey" "etcd-root-password"))
+    "auth.rbac.existingSecretPasswordKey" "etcd-root-password" "auth.roles" dict "auth.users" dict))
+  (list (or $hasUsers $set.users $v.limits) "auth.users, auth.roles or limits" (dict "auth.prune" false))
   (list (not (and $hasUsers $rbac.existingSecret)) "an empty auth.rbac.existingSecret" (dict "auth.rbac.rootPassword" ""))
   (list $set.client "auth.client.secureTransport" (dict
     "auth.client.existingSecret" "" "auth.client.enableAuthentication" false "auth.client.certFilename" "tls.crt"
@@ -156,6 +157,11 @@
 
 {{- if and $hasUsers (not $rbac.existingSecret) (not $rbac.rootPassword) }}
 {{- $wrong = append $wrong "auth.rbac.create needs auth.rbac.existingSecret or auth.rbac.rootPassword" }}
+{{- end }}
+{{- range $section := list "roles" "users" }}
+{{- if hasKey (index $v.auth $section | default dict) "root" }}
+{{- $wrong = append $wrong (printf "auth.%s cannot change root: remove it there" $section) }}
+{{- end }}
 {{- end }}
 {{- if and (include "setstone.deletesVolumes" .) (eq (int $v.replicaCount) 0) }}
 {{- $wrong = append $wrong "replicaCount 0 would delete all volumes, because persistentVolumeClaimRetentionPolicy.whenScaled is Delete: set it to Retain to pause the cluster" }}

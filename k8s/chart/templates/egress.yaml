@@ -1,7 +1,7 @@
 {{- $policy := .Values.networkPolicy }}
 {{- if and $policy.enabled (kindIs "bool" $policy.allowExternalEgress) }}
 {{- $name := include "setstone.name" . }}
-# Where the members, the check of the backups and the pod of a standby may connect.
+# Where the members, the pods of jobs and the pod of a standby may connect.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
