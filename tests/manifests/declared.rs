@@ -105,3 +105,11 @@ fn other_content_makes_another_job_and_restarts_no_member() {
         assert!(render("a", &TEAMS.replace(from, to)).is_err(), "{to}");
     }
 }
+
+#[test]
+#[ignore = "slow: needs helm"]
+fn the_claim_template_is_as_the_api_server_stores_it() {
+    let objects = render("a", "").unwrap();
+    let claim = &one(&objects, "StatefulSet")["spec"]["volumeClaimTemplates"][0];
+    assert_eq!([&claim["apiVersion"], &claim["kind"]], ["v1", "PersistentVolumeClaim"]);
+}

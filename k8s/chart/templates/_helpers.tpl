@@ -126,7 +126,10 @@ upgrade keeps those of the installed one, so that other values do not make it fa
 {{- end -}}
 {{- end -}}
 
+{{/* The API server adds apiVersion and kind, and a tool that compares would find them missing forever. */}}
 {{- define "setstone.claim" -}}
+apiVersion: v1
+kind: PersistentVolumeClaim
 metadata:
   name: data
   {{- with .Values.persistence.labels }}
