@@ -46,7 +46,7 @@ pub(super) fn render_with(
 }
 
 /// Removes what only a chart has: labels and the namespace of the release, and notes for the next upgrade.
-fn without_release(value: &mut Value) {
+pub(super) fn without_release(value: &mut Value) {
     const OF_RELEASES: [&str; 7] = [
         "app.kubernetes.io/instance",
         "app.kubernetes.io/managed-by",

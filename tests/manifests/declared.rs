@@ -4,8 +4,9 @@ use harness::blocking::block_on;
 use harness::command::{command, succeeds};
 use serde_json::{Value, json};
 
-use super::chart::{Objects, render};
-use super::kind;
+use super::chart::{Objects, render, without_release};
+use super::names::kustomize;
+use super::{kind, root};
 
 pub(super) const TEAMS: &str = "
 auth:
@@ -112,4 +113,18 @@ fn the_claim_template_is_as_the_api_server_stores_it() {
     let objects = render("a", "").unwrap();
     let claim = &one(&objects, "StatefulSet")["spec"]["volumeClaimTemplates"][0];
     assert_eq!([&claim["apiVersion"], &claim["kind"]], ["v1", "PersistentVolumeClaim"]);
+}
+
+#[test]
+#[ignore = "slow: needs helm, kubectl"]
+fn the_values_for_production_give_the_set_of_the_overlay() {
+    let values = std::fs::read_to_string(root().join("k8s/chart/values-production.yaml")).unwrap();
+    let mut rendered = one(&render("setstone", &values).unwrap(), "StatefulSet")["spec"].clone();
+    without_release(&mut rendered);
+    let objects = kustomize(&[("mine", "resources: [../k8s/overlays/prod]")]);
+    let mut overlay = objects.iter().find(|object| kind(object) == "StatefulSet").unwrap()["spec"].clone();
+    // The base prefers what the overlay requires.
+    let apart = overlay["template"]["spec"]["affinity"]["podAntiAffinity"].as_object_mut().unwrap();
+    apart.remove("preferredDuringSchedulingIgnoredDuringExecution");
+    assert_eq!(rendered, overlay);
 }
