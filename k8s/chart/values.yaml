@@ -57,6 +57,10 @@ terminationGracePeriodSeconds: 30
 
 # Settings of `setstone serve`. extraEnvVars takes every other one by its variable.
 logLevel: ""
+# "text", which is the default, or "json".
+logFormat: ""
+# Time for which an upgrade can still be rolled back after all members run the new version. The default is 10m.
+levelDelay: ""
 autoCompactionMode: ""
 autoCompactionRetention: null
 # Largest size of the store, such as 2Gi, which is the default. persistence.size must be three times that, and 256Mi.

@@ -264,7 +264,7 @@ fn the_programs_settings_are_spelt_as_it_reads_them() {
     let words = words_of_help();
     let values = "{seed: /s, seedMayBeEmpty: true, seedAt: 7, seedCluster: a, seedRevision: jump, preferredLeaderZones: [a],
         backup: {to: /b, every: 1h, changes: true, keep: 2, keepFor: 7d, keySecret: k, compression: zstd}, seedKeySecret: s,
-        logLevel: info, autoCompactionMode: periodic, autoCompactionRetention: 5h,
+        logLevel: info, logFormat: json, levelDelay: 1h, autoCompactionMode: periodic, autoCompactionRetention: 5h,
         compactNearQuota: true, quota: 1Gi, auth: {rbac: {create: true, rootPassword: p}, client: {secureTransport: true, enableAuthentication: true}, peer: {secureTransport: true}}}";
     let rendered = render("a", values);
     let config = &rendered.unwrap()[&("ConfigMap".to_owned(), "a-setstone".to_owned())]["data"];

@@ -91,6 +91,8 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("updateStrategy", "", "{type: OnDelete}", r#""updateStrategy":{"type":"OnDelete"}"#),
     ("terminationGracePeriodSeconds", "", "65", r#""SETSTONE_GRACE_PERIOD":"60s""#),
     ("logLevel", "", "debug", r#""SETSTONE_LOG":"debug""#),
+    ("logFormat", "", "json", r#""SETSTONE_LOG_FORMAT":"json""#),
+    ("levelDelay", "", "1h", r#""SETSTONE_LEVEL_DELAY":"1h""#),
     ("autoCompactionMode", "autoCompactionRetention: 5", "revision", r#""SETSTONE_AUTO_COMPACTION_MODE":"revision""#),
     ("autoCompactionRetention", "", "1000000", r#""SETSTONE_AUTO_COMPACTION_RETENTION":"1000000""#),
     ("preferredLeaderZones", "", "[a, b]", r#""SETSTONE_PREFERRED_LEADER_ZONES":"a,b""#),

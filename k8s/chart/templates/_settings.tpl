@@ -17,6 +17,12 @@ SETSTONE_GRACE_PERIOD: {{ sub (int .Values.terminationGracePeriodSeconds) 5 }}s
 {{- /* etcd has two levels above error. */}}
 SETSTONE_LOG: {{ ternary "error" . (has (lower .) (list "panic" "fatal")) | quote }}
 {{- end }}
+{{- with .Values.logFormat }}
+SETSTONE_LOG_FORMAT: {{ . | quote }}
+{{- end }}
+{{- with .Values.levelDelay }}
+SETSTONE_LEVEL_DELAY: {{ . | quote }}
+{{- end }}
 {{- with .Values.autoCompactionMode }}
 SETSTONE_AUTO_COMPACTION_MODE: {{ . | quote }}
 {{- end }}
