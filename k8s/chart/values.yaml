@@ -331,6 +331,10 @@ networkPolicy:
   # Further rules, such as for the object store of the backups, or the source of a standby.
   extraEgress: []
 
+# Codes of problems (docs/errors.md) that do not fail `helm test`, such as quorum_in_one_location at a site with two zones.
+# That code and stateful_set_unreadable lose their alerts, and the others no longer raise SetstoneProblem.
+acceptedProblems: []
+
 metrics:
   # false leaves out all of the objects below. The pods always serve their metrics.
   enabled: true

@@ -350,8 +350,9 @@ fn every_value_of_the_schema_has_a_test() {
     paths(&schema, &schema, "", &mut found, &mut open);
     found.append(&mut open);
     let tested = EFFECTS.iter().map(|(path, ..)| *path);
-    // `SWITCHES` has the first, and `values_for_a_parent_chart_fail_without_one` the others.
+    // `declared` has the first, `SWITCHES` the second, and `values_for_a_parent_chart_fail_without_one` the others.
     let tested = tested.chain([
+        "acceptedProblems",
         "metrics.enabled",
         "enabled",
         "global",

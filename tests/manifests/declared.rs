@@ -4,7 +4,8 @@ use harness::blocking::block_on;
 use harness::command::{command, succeeds};
 use serde_json::{Value, json};
 
-use super::chart::{Objects, render, without_release};
+use super::chart::{Objects, render, render_with, without_release};
+use super::kinds::{lost, through_its_type};
 use super::names::kustomize;
 use super::{kind, root};
 
@@ -127,4 +128,32 @@ fn the_values_for_production_give_the_set_of_the_overlay() {
     let apart = overlay["template"]["spec"]["affinity"]["podAntiAffinity"].as_object_mut().unwrap();
     apart.remove("preferredDuringSchedulingIgnoredDuringExecution");
     assert_eq!(rendered, overlay);
+}
+
+#[test]
+#[ignore = "slow: needs helm"]
+fn the_test_checks_the_status_and_accepted_problems_raise_no_alert() {
+    let values = format!(
+        "{TEAMS}acceptedProblems: [quorum_in_one_location, peer_port_open]
+metrics: {{prometheusRule: {{enabled: true}}, podMonitor: {{enabled: true}}}}"
+    );
+    assert!(render("a", &values).unwrap().values().all(|object| kind(object) != "Pod"));
+    let objects =
+        render_with(&root().join("k8s/chart"), "a", &values, &["-a", "apps/v1/StatefulSet"]).unwrap();
+    let pod = one(&objects, "Pod");
+    let mut wrong = Vec::new();
+    lost(pod, &through_its_type(pod).unwrap(), "", &mut wrong);
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert_eq!(pod["metadata"]["annotations"]["helm.sh/hook"], "test");
+    assert!(
+        pod.to_string().contains(r#""--check","--accept=quorum_in_one_location,peer_port_open""#),
+        "{pod}"
+    );
+    run_pod(&objects, &pod["spec"], &member());
+
+    let rules = one(&objects, "PrometheusRule").to_string();
+    assert!(rules.contains(r#"code!~\"peer_port_open\""#) && !rules.contains("SetstoneQuorumInOneLocation"));
+    let dropped = &one(&objects, "PodMonitor")["spec"]["podMetricsEndpoints"][0]["metricRelabelings"];
+    let dropped = [&dropped[0]["regex"], &dropped[1]["regex"]];
+    assert_eq!(dropped, ["setstone_quorum_in_one_location", "setstone_problems;(peer_port_open)"]);
 }

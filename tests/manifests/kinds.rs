@@ -6,7 +6,7 @@ use std::path::Path;
 
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
-use k8s_openapi::api::core::v1::{ConfigMap, Secret, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
@@ -150,6 +150,7 @@ pub fn through_its_type(document: &Value) -> Result<Value, String> {
         "CronJob" => again::<CronJob>(document),
         "Deployment" => again::<Deployment>(document),
         "Job" => again::<Job>(document),
+        "Pod" => again::<Pod>(document),
         "Secret" => again::<Secret>(document),
         "NetworkPolicy" => again::<NetworkPolicy>(document),
         "PrometheusRule" => again::<Operator<RuleSpec>>(document),

@@ -63,3 +63,9 @@
 {{- define "setstone.evictable" -}}
 cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: tmp
 {{- end -}}
+
+{{/* Codes of the problems that fail no test and raise no alert, as JSON. Pods without a token always have one. */}}
+{{- define "setstone.acceptedProblems" -}}
+{{- $codes := .Values.acceptedProblems | default list -}}
+{{- ternary (append $codes "stateful_set_unreadable") $codes (empty (include "setstone.mountsToken" .)) | uniq | toJson -}}
+{{- end -}}

@@ -1,4 +1,9 @@
 {{- if ne (toJson .Values.metrics.enabled) "false" }}
+{{- $accepted := include "setstone.acceptedProblems" . | fromJsonArray }}
+{{- /* The problems that a site may always have, and that have an alert and a metric of their own. */}}
+{{- $ownAlerts := dict "quorum_in_one_location" "SetstoneQuorumInOneLocation" "stateful_set_unreadable" "SetstoneStatefulSetUnreadable" }}
+{{- /* The metric of all problems stays for the codes that other alerts need, such as two_primaries. */}}
+{{- $general := without $accepted "quorum_in_one_location" "stateful_set_unreadable" "two_primaries" "no_primary" | join "|" }}
 {{- range $kind, $monitor := dict "ServiceMonitor" .Values.metrics.serviceMonitor "PodMonitor" .Values.metrics.podMonitor }}
 {{- with $monitor }}
 {{- if .enabled }}
@@ -37,8 +42,13 @@ spec:
         {{- end }}
       {{- $relabelings := .metricRelabelings | default list }}
       {{- /* The rules of another release also see these pods. */}}
-      {{- if not (include "setstone.mountsToken" $) }}
-      {{- $relabelings = append $relabelings (dict "action" "drop" "sourceLabels" (list "__name__") "regex" "setstone_stateful_set_unreadable") }}
+      {{- range $code := $accepted }}
+      {{- if hasKey $ownAlerts $code }}
+      {{- $relabelings = append $relabelings (dict "action" "drop" "sourceLabels" (list "__name__") "regex" (printf "setstone_%s" $code)) }}
+      {{- end }}
+      {{- end }}
+      {{- with $general }}
+      {{- $relabelings = append $relabelings (dict "action" "drop" "sourceLabels" (list "__name__" "code") "regex" (printf "setstone_problems;(%s)" .)) }}
       {{- end }}
       {{- with $relabelings }}
       metricRelabelings:
@@ -56,8 +66,13 @@ metadata:
   {{- include "setstone.metadata" (dict "context" $ "namespace" .namespace "labels" .additionalLabels) | nindent 2 }}
 spec:
   {{- $alerts := $.Files.Get "files/alerts.yaml" }}
-  {{- if not (include "setstone.mountsToken" $) }}
-  {{- $alerts = regexReplaceAll ` {6}- alert: SetstoneStatefulSetUnreadable\r?\n( {8}.*\n)+` $alerts "" }}
+  {{- range $code, $alert := $ownAlerts }}
+  {{- if has $code $accepted }}
+  {{- $alerts = regexReplaceAll (printf ` {6}- alert: %s\r?\n( {8}.*\n)+` $alert) $alerts "" }}
+  {{- end }}
+  {{- end }}
+  {{- with $general }}
+  {{- $alerts = replace `severity!="info"` (printf `code!~"%s", severity!="info"` .) $alerts }}
   {{- end }}
   {{- $alerts | nindent 2 }}
   {{- with .rules }}
