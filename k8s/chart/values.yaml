@@ -356,6 +356,8 @@ metrics:
     enabled: null
     namespace: ""
     additionalLabels: {}
+    # Address at which a browser shows the files of this version's source tree. With it, each alert has a runbook_url.
+    manualUrl: ""
     # Further rules.
     rules: []
   # A ConfigMap with files/dashboard.json, which Grafana's sidecar finds by its label.

@@ -79,10 +79,12 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s, kind: node, location: n1, member: s-2}
             exp_annotations:
+              runbook: docs/zones.md#when-one-node-or-zone-holds-the-quorum
               summary: The loss of the node n1 would stop all writes.
               description: Move the pod s-2, so that no node has half of the voters. That takes three nodes. See docs/zones.md.
           - exp_labels: {severity: warning, job: t, kind: zone, location: b}
             exp_annotations:
+              runbook: docs/zones.md#when-one-node-or-zone-holds-the-quorum
               summary: The loss of the zone b would stop all writes.
               description: Bring the failed members back; no move helps before. See docs/zones.md.
 
@@ -215,6 +217,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: s, instance: "1"}
             exp_annotations:
+              runbook: docs/operating.md#a-sick-disk
               summary: The disk of 1 hangs, or is far slower than those of the other members.
               description: "`setstone status` in the pod of 1 names the disk. Check its volume and its node."
     promql_expr_test:
@@ -440,6 +443,7 @@ tests:
         exp_alerts:
           - exp_labels: {job: old, severity: critical}
             exp_annotations:
+              runbook: docs/standby.md#if-the-source-loses-data
               summary: The cluster old does not follow its source, because it may have the only copy of some writes.
               description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save --allow-unconfirmed` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
 

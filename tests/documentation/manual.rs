@@ -1,6 +1,6 @@
 //! Checks where the manual says things: the places that released messages name, and the talk of versions.
 
-use super::{pages, prose, root, versions};
+use super::{anchors, pages, prose, root, versions};
 
 /// The page that a message, an alert or a manifest of a release names, the heading, and words of the answer.
 /// Installed releases keep naming these places, so never remove a row.
@@ -40,6 +40,20 @@ fn the_places_that_releases_name_have_the_answer() {
             |section: &&str| heading.is_empty() || section.trim_start_matches('#').starts_with(&title);
         let has_answer = text.split("\n##").filter(is_named).any(|section| section.contains(answer));
         assert!(has_answer, "{page}, {heading:?} must exist and mention {answer:?}");
+    }
+}
+
+#[test]
+fn each_alert_links_to_a_heading() {
+    let read = |path: &str| std::fs::read_to_string(root().join(path)).unwrap();
+    let file: serde_json::Value = serde_saphyr::from_str(&read("k8s/chart/files/alerts.yaml")).unwrap();
+    for rule in file["groups"][0]["rules"].as_array().unwrap() {
+        let link = rule["annotations"]["runbook"].as_str().and_then(|link| link.split_once('#'));
+        assert!(
+            link.is_some_and(|(page, heading)| anchors(&read(page)).contains(heading)),
+            "{}",
+            rule["alert"]
+        );
     }
 }
 

@@ -209,6 +209,7 @@ const EFFECTS: &[(&str, &str, &str, &str)] = &[
     ("metrics.serviceMonitor.relabelings", MONITOR, "[{action: drop}]", r#""targetLabel":"job"},{"action":"drop"}"#),
     ("metrics.serviceMonitor.metricRelabelings", MONITOR, "[{action: drop}]", r#""metricRelabelings":[{"action":"drop"}]"#),
     ("metrics.prometheusRule.enabled", "", "true", r#""kind":"PrometheusRule""#),
+    ("metrics.prometheusRule.manualUrl", RULE, "'https://git.example/s/'", r#""runbook_url":"https://git.example/s/docs/"#),
     ("metrics.prometheusRule.namespace", RULE, "other", r#""namespace":"other""#),
     ("metrics.prometheusRule.additionalLabels", RULE, "{k: v}", r#""k":"v""#),
     ("metrics.prometheusRule.rules", RULE, "[{alert: Mine}]", r#""rules":[{"alert":"Mine"}]"#),

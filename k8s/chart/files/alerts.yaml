@@ -1,6 +1,7 @@
 # Alerts about what only Setstone has. The alerts of etcd's mixin work beside them.
 #
 # `and on (…) setstone_build_info` leaves out etcd's members in the same Prometheus.
+# `runbook` is the place in the manual that has the step. The chart can make it a `runbook_url`.
 groups:
   - name: setstone
     rules:
@@ -13,6 +14,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/errors.md#problems-of-a-member
           summary: No pod of {{ $labels.job }} answers.
           description: "`kubectl describe pods` says why. The alert ends a day after the last answer; silence it if the cluster was paused or removed."
       - alert: SetstoneNoLeader
@@ -32,6 +34,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/disasters.md#a-lost-majority
           summary: No member knows a leader, so nothing can be written.
           description: A majority of the members is away or cannot reach each other. `setstone status` in any pod says which.
       - alert: SetstoneNeedsOperator
@@ -40,6 +43,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: k8s/README.md#what-needs-manual-action
           summary: A member waits for an operator.
           description: "`setstone status` in the pod of {{ $labels.instance }} names the command that helps."
       - alert: SetstoneAlarm
@@ -50,6 +54,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating.md#alarms
           summary: The alarm {{ $labels.alarm_type }} is raised, and writes are refused.
           description: "`setstone alarm list` names the member. docs/operating.md tells what clears the alarm. With --compact-near-quota, history does not cause NOSPACE, and the alarm ends when keys are deleted; old revisions are lost earlier."
       - alert: SetstoneStateDamaged
@@ -58,6 +63,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/operating.md#repair
           summary: The data of {{ $labels.instance }} is damaged, and was not repaired.
           description: The member needs a sound member to repair it. Its log names the file; docs/operating.md tells what to do.
       - alert: SetstoneProblem
@@ -74,6 +80,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/errors.md#problem-codes
           summary: The member {{ $labels.instance }} has reported the problem {{ $labels.code }} for 15 minutes.
           description: "`setstone status` in its pod names the cause and the next step. docs/errors.md lists the codes."
       - alert: SetstoneDiskSick
@@ -85,6 +92,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating.md#a-sick-disk
           summary: The disk of {{ $labels.instance }} hangs, or is far slower than those of the other members.
           description: "`setstone status` in the pod of {{ $labels.instance }} names the disk. Check its volume and its node."
       - alert: SetstoneMemberNotReady
@@ -93,6 +101,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/errors.md#problems-of-a-member
           summary: A member is not ready.
           description: "`setstone status` in the pod of {{ $labels.instance }} lists what is missing."
       - alert: SetstoneStatefulSetUnreadable
@@ -102,6 +111,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/reference/kubernetes.md#the-token-and-the-role
           summary: The pod of {{ $labels.instance }} cannot read its StatefulSet, so a scale-down can stop all writes.
           description: "`setstone status` in the pod says why. Check its token, its Role and the egress to the API server before you scale."
       - alert: SetstoneLeaderWaits
@@ -110,6 +120,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/errors.md#problem-codes
           summary: The members are not those that the StatefulSet wants.
           description: |-
             The leader waits, for the reason {{ $labels.reason }} ({{ $value }}): answer and catch_up count members that
@@ -125,6 +136,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/zones.md#when-one-node-or-zone-holds-the-quorum
           summary: The loss of the {{ $labels.kind }} {{ $labels.location }} would stop all writes.
           description: >-
             {{ if $labels.member }}Move the pod {{ $labels.member }}, so that no {{ $labels.kind }} has half of the
@@ -134,6 +146,7 @@ groups:
         labels:
           severity: info
         annotations:
+          runbook: k8s/README.md#a-lost-volume
           summary: The pod {{ $labels.ordinal }} has another disk than an hour ago.
           description: Its volume was lost, damaged or restored from an older copy, or the pod left and came back. The member has its data again.
       - alert: SetstoneVolumeNearlyFull
@@ -144,6 +157,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/operating.md#a-full-volume
           summary: The volume of {{ $labels.instance }} has {{ $value | humanize1024 }}B left.
           description: When it is full, the member stops following. Writes are refused if no majority has room. Enlarge the volume, or compact and delete.
       - alert: SetstoneQuotaNearlyUsed
@@ -154,6 +168,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/errors.md#a-full-store
           summary: The store of {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota.
           description: At the quota, all members refuse writes that grow the store. Compact and run `setstone defrag`, or raise --quota-backend-bytes. With --compact-near-quota the members compact by themselves, and only live data fills the store; watchers that are far behind must then read again.
       - alert: SetstonePrefixLimitNearlyUsed
@@ -162,6 +177,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/sharing.md#limit-a-prefix
           summary: A prefix in {{ $labels.job }} has used {{ $value | humanizePercentage }} of its limit.
           description: At its limit, writes that grow the prefix fail. `setstone limit list` names it, and `setstone du` shows what fills it.
       - alert: SetstoneManyLeases
@@ -170,6 +186,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/sharing.md#leases
           summary: The cluster {{ $labels.job }} has {{ $value | humanize }} leases.
           description: At 1,000,000, no client gets a new lease. `setstone top --by user` shows who grants them.
       - alert: SetstoneAuditLinesLost
@@ -177,6 +194,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/sharing.md#who-changed-it
           summary: The audit log of {{ $labels.instance }} has lost lines.
           description: Its file is full, or its reader is too slow. The member's log has the reason.
       - alert: SetstoneCertificateExpires
@@ -188,6 +206,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/tls.md#expiry
           summary: A certificate ({{ $labels.use }}) of the {{ $labels.port }} port of {{ $labels.instance }} expires soon, or has expired.
           description: New connections fail after its end. `setstone status` in the pod has the date. Replace the file; the member reads it without a restart.
       - alert: SetstoneBackupFailed
@@ -200,6 +219,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/backup.md#automatic-backups
           summary: A backup of {{ $labels.instance }} has failed within the last hour.
           description: "`setstone status` and the log in the pod of {{ $labels.instance }} say why."
       - alert: SetstoneBackupOverdue
@@ -211,6 +231,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/backup.md#check-the-backups
           summary: There is no full backup of the last two intervals.
           description: "`setstone events` in any pod shows failed backups, and `setstone snapshot list FOLDER` those that exist."
       - alert: SetstoneBackupLags
@@ -219,6 +240,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/reference/backups.md#changes-between-backups
           summary: The writes of the last {{ $value | humanizeDuration }} are in no backup.
           description: The object store is slow or unreachable, or the folder cannot be restored. A total loss would lose these writes. `setstone events` in any pod says why.
       - alert: SetstoneBackupUnusable
@@ -228,6 +250,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/reference/backups.md#two-histories-in-one-folder
           summary: A restore from the folder of backups would fail, or would not give this cluster's newest state.
           description: "`setstone status` in any pod says why. Another cluster, or a copy of this one, may use the same folder."
       - alert: SetstoneStandbyLags
@@ -244,6 +267,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/standby.md#check-it
           summary: The standby or demoted cluster {{ $labels.job }} is more than 30 seconds behind its source, or cannot tell.
           description: The source or the link is down, the copier does not run, or a promotion was interrupted. `setstone status` and the copier's log say why. A forced promotion would lose the writes that this cluster lacks.
       - alert: SetstoneStandbyHalted
@@ -252,6 +276,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/standby.md#if-the-source-loses-data
           summary: The cluster {{ $labels.job }} does not follow its source, because it may have the only copy of some writes.
           description: Its source has lost data or is another cluster, or it has the data of a former primary. `setstone snapshot save --allow-unconfirmed` saves that data, and `setstone standby reload` discards it and follows again. Use `setstone standby promote --force` only if clients write to no other cluster.
       - alert: SetstoneTwoPrimaries
@@ -261,6 +286,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/standby.md#when-the-old-primary-returns
           summary: After a promotion, both {{ $labels.job }} and the source of its copier accept writes.
           description: Their data diverges, and both can grant the same lock. Run `setstone standby demote` in the copier's pod of the cluster that clients must not use.
       - alert: SetstoneNoPrimary
@@ -270,6 +296,7 @@ groups:
         labels:
           severity: critical
         annotations:
+          runbook: docs/standby.md#switch-over
           summary: A promotion of {{ $labels.job }} was interrupted, and neither cluster accepts writes.
           description: Run `setstone standby promote` again in the copier's pod of the standby.
       - alert: SetstoneClocksDiffer
@@ -278,6 +305,7 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/reference/backups.md#clocks
           summary: The clocks of two members differ by {{ $value | humanizeDuration }}.
           description: A restore to a time relies on them. The log of the leader names the member; synchronize the clock of its node.
       - alert: SetstoneBackupGap
@@ -289,5 +317,6 @@ groups:
         labels:
           severity: warning
         annotations:
+          runbook: docs/reference/backups.md#changes-between-backups
           summary: The uploaded changes have a gap, and the times in it cannot be restored.
           description: The members start a new chain with a full backup. `setstone snapshot list FOLDER` shows the times that can be reached.

@@ -78,7 +78,8 @@
   (list (or (not $v.networkPolicy.enabled) (kindIs "bool" $v.networkPolicy.allowExternalEgress)) "networkPolicy.allowExternalEgress=false" (dict
     "networkPolicy.extraEgress" list "networkPolicy.kubeAPIServerPorts" list "networkPolicy.kubeAPIServerCIDRs" list))
   (list $set.prometheusRule "metrics.prometheusRule.enabled" (dict
-    "metrics.prometheusRule.namespace" "" "metrics.prometheusRule.additionalLabels" dict "metrics.prometheusRule.rules" list))
+    "metrics.prometheusRule.namespace" "" "metrics.prometheusRule.additionalLabels" dict "metrics.prometheusRule.rules" list
+    "metrics.prometheusRule.manualUrl" ""))
   (list $set.dashboards "metrics.dashboards.enabled" (dict
     "metrics.dashboards.namespace" "" "metrics.dashboards.labels" (dict "grafana_dashboard" "1")
     "metrics.dashboards.annotations" dict))

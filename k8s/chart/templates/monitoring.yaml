@@ -74,6 +74,9 @@ spec:
   {{- with $general }}
   {{- $alerts = replace `severity!="info"` (printf `code!~"%s", severity!="info"` .) $alerts }}
   {{- end }}
+  {{- with .manualUrl }}
+  {{- $alerts = replace "  runbook: " (printf "  runbook_url: %s/" (trimSuffix "/" .)) $alerts }}
+  {{- end }}
   {{- $alerts | nindent 2 }}
   {{- with .rules }}
     - name: {{ include "setstone.fullname" $ }}
