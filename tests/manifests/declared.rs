@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::chart::{Objects, render, render_with, without_release};
 use super::kinds::{lost, through_its_type};
 use super::names::kustomize;
-use super::{kind, root};
+use super::{documents, kind, object, root};
 
 pub(super) const TEAMS: &str = "
 auth:
@@ -156,4 +156,17 @@ metrics: {{prometheusRule: {{enabled: true}}, podMonitor: {{enabled: true}}}}"
     let dropped = &one(&objects, "PodMonitor")["spec"]["podMetricsEndpoints"][0]["metricRelabelings"];
     let dropped = [&dropped[0]["regex"], &dropped[1]["regex"]];
     assert_eq!(dropped, ["setstone_quorum_in_one_location", "setstone_problems;(peer_port_open)"]);
+}
+
+#[test]
+fn the_rescue_pod_sees_a_volume_as_its_member_does() {
+    let rescue = documents(&root().join("k8s/rescue-pod.yaml")).remove(0);
+    let member = object("k8s/base", "StatefulSet")["spec"]["template"].take();
+    for field in
+        ["securityContext", "containers/0/securityContext", "containers/0/image", "containers/0/volumeMounts"]
+    {
+        let path = format!("/spec/{field}");
+        assert_eq!(rescue.pointer(&path).unwrap(), member.pointer(&path).unwrap(), "{field}");
+    }
+    assert_ne!(rescue["metadata"]["labels"], member["metadata"]["labels"]);
 }
