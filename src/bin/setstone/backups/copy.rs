@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use setstone::client::KeyValue;
 
-use super::restore_keys::{Flags, Origin, Saved, Target, Wish, check_slashes, failure, is_reserved};
+use super::restore_keys::{Flags, KeyOptions, Origin, Saved, Target, check_slashes, failure, is_reserved};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::printing::text::Encoding;
@@ -32,8 +32,8 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
     let from = Bytes::from(arguments.source.into_encoded_bytes());
-    let wish = Wish::new(arguments.target.into_encoded_bytes().into(), arguments.flags)?;
-    let to = &wish.prefix;
+    let options = KeyOptions::new(arguments.target.into_encoded_bytes().into(), arguments.flags)?;
+    let to = &options.prefix;
     let [shown_from, shown_to] = [&from, to].map(|prefix| Encoding::Text.show(prefix));
     if from.starts_with(to) || to.starts_with(&from) {
         return Err(Failure::usage(format!(
@@ -41,7 +41,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         )));
     }
     check_slashes(&from, to)?;
-    let target = Target::open(&wish, global).await?;
+    let target = Target::open(&options, global).await?;
     let revision = target.probe(&from).await.map_err(failure)?;
     let convert = |kv: &KeyValue| {
         let key = [to, kv.key.get(from.len()..).unwrap_or_default()].concat();

@@ -17,7 +17,7 @@ use clap::Args;
 use setstone_types::limits::REQUEST_BYTES_MAX;
 
 use self::parser::Parser;
-use super::restore_keys::{Flags, Origin, Saved, Sorted, Sorter, Target, Wish, check_slashes};
+use super::restore_keys::{Flags, KeyOptions, Origin, Saved, Sorted, Sorter, Target, check_slashes};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::printing::progress::Working;
@@ -65,12 +65,12 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             "a directory needs --to with a prefix that ends with /, such as --to /app/",
         ));
     }
-    let wish = Wish::new(to.unwrap_or_else(|| from.clone()), flags)?;
-    check_slashes(&from, &wish.prefix)?;
+    let options = KeyOptions::new(to.unwrap_or_else(|| from.clone()), flags)?;
+    check_slashes(&from, &options.prefix)?;
     if is_standard || path.metadata().is_ok_and(|about| !about.is_file() && !about.is_dir()) {
-        wish.refuse_pruning_by_pipe()?;
+        options.refuse_pruning_by_pipe()?;
     }
-    let target = Target::open(&wish, global).await?;
+    let target = Target::open(&options, global).await?;
     let name = if is_standard { "standard input".to_owned() } else { path.display().to_string() };
     let refused = |error| Failure::new(Exit::Failed, format!("nothing was imported from {name}: {error}"));
     let sorted = match origin {
@@ -80,7 +80,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
     };
     let pairs = sorted.map_err(refused)?.pairs();
     let mut source = pairs
-        .filter_map(|pair| pair.and_then(|pair| moved(pair, &from, &wish.prefix)).transpose())
+        .filter_map(|pair| pair.and_then(|pair| moved(pair, &from, &options.prefix)).transpose())
         .peekable();
     if !from.is_empty() && source.peek().is_none() {
         return Err(refused(io::Error::other(format!(

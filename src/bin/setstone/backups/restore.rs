@@ -20,7 +20,7 @@ use setstone_env::clock::SystemClock;
 use setstone_env::tasks::Threads;
 use setstone_types::identity::ClusterId;
 
-use super::restore_keys::{Flags, Target, Wish};
+use super::restore_keys::{Flags, KeyOptions, Target};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::inputs::saved::{KeyOption, Moment};
@@ -102,7 +102,7 @@ pub(crate) async fn run(
         let flags = Flags { overwrite, prune, dry_run, check, yes };
         return restore_prefix(
             arguments,
-            &Wish::new(prefix.into_encoded_bytes().into(), flags)?,
+            &KeyOptions::new(prefix.into_encoded_bytes().into(), flags)?,
             global,
             out,
         )
@@ -152,21 +152,21 @@ pub(crate) async fn run(
 
 async fn restore_prefix(
     arguments: &Arguments,
-    wish: &Wish,
+    options: &KeyOptions,
     global: &Global,
     out: &mut dyn Write,
 ) -> Result<Exit, Failure> {
     match (&arguments.place, arguments.moment.at) {
         (Some(place), _) => {
             if place.is_standard() {
-                wish.refuse_pruning_by_pipe()?;
+                options.refuse_pruning_by_pipe()?;
             }
-            let target = Target::open(wish, global).await?;
+            let target = Target::open(options, global).await?;
             let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
             target.restore_backup(&saved, out).await
         }
         (None, Some(At::Revision(revision))) => {
-            Target::open(wish, global).await?.restore_history(revision, out).await
+            Target::open(options, global).await?.restore_history(revision, out).await
         }
         (None, _) => Err(Failure::usage(
             "name a backup, or a revision of the store with --at; the store knows no times",

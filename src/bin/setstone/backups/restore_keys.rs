@@ -5,7 +5,7 @@
 //!
 //! | File | Purpose |
 //! |---|---|
-//! | `wish` | the flags that the commands share. Pure |
+//! | `options` | the flags that the commands share. Pure |
 //! | `plan` | what to do with a key, and how many keys fit a request. Pure |
 //! | `tape`, `sorted` | lists and sorted keys that need not fit into memory |
 //! | `report` | the output |
@@ -13,20 +13,20 @@
 //! | `compare` | the reads that make the plan |
 
 mod compare;
+mod options;
 mod plan;
 mod report;
 mod sorted;
 mod tape;
-mod wish;
 mod writer;
 
 use std::io::{self, IsTerminal as _, Write};
 
 use bytes::Bytes;
 
+pub(crate) use self::options::{Flags, KeyOptions, Origin, check_slashes};
 pub(crate) use self::plan::{Saved, is_reserved};
 pub(crate) use self::sorted::{Sorted, Sorter};
-pub(crate) use self::wish::{Flags, Origin, Wish, check_slashes};
 pub(crate) use self::writer::failure;
 use setstone::client::content::item;
 use setstone::client::{Client as _, Consistency, KeyValue, Range, Refusal, Remote, prefix_end};
@@ -47,7 +47,7 @@ use crate::printing::write_out::Format;
 /// The keys of the store that a command changes.
 pub(crate) struct Target<'a> {
     pub client: Remote,
-    wish: &'a Wish,
+    options: &'a KeyOptions,
     global: &'a Global,
     /// With `--prune`, the revision of the store before the source was read.
     began: Option<i64>,
@@ -55,10 +55,10 @@ pub(crate) struct Target<'a> {
 
 impl<'a> Target<'a> {
     /// Call this before the source is read: `--prune` spares the keys that are written from now on.
-    pub(crate) async fn open(wish: &'a Wish, global: &'a Global) -> Result<Self, Failure> {
-        let mut target = Self { client: global.client()?, wish, global, began: None };
-        if wish.flags.prune {
-            target.began = Some(target.probe(&wish.prefix).await.map_err(failure)?);
+    pub(crate) async fn open(options: &'a KeyOptions, global: &'a Global) -> Result<Self, Failure> {
+        let mut target = Self { client: global.client()?, options, global, began: None };
+        if options.flags.prune {
+            target.began = Some(target.probe(&options.prefix).await.map_err(failure)?);
         }
         Ok(target)
     }
@@ -100,7 +100,7 @@ impl<'a> Target<'a> {
         let mut sorter = Sorter::new();
         while let Some(next) = content.next().map_err(unreadable)? {
             if let Some(item::Item::Change(change)) = next.item
-                && change.key.starts_with(&self.wish.prefix)
+                && change.key.starts_with(&self.options.prefix)
             {
                 let pair = Saved::new(&change.key, &change.value, change.lease);
                 sorter.push(Saved { is_deleted: change.deleted, ..pair })?;
@@ -119,7 +119,7 @@ impl<'a> Target<'a> {
         }
         let convert = |kv: &KeyValue| Saved::new(&kv.key, &kv.value, kv.lease);
         let source =
-            self.read(&self.wish.prefix, revision, convert, |error| unreadable_history(error, revision));
+            self.read(&self.options.prefix, revision, convert, |error| unreadable_history(error, revision));
         let source = source.await?.pairs();
         self.write(source, Origin::Revision(revision), out).await
     }
@@ -131,7 +131,7 @@ impl<'a> Target<'a> {
         origin: Origin,
         out: &mut dyn Write,
     ) -> Result<Exit, Failure> {
-        let flags = self.wish.flags;
+        let flags = self.options.flags;
         let asks = (flags.overwrite || flags.prune) && !flags.dry_run && !flags.yes;
         if asks && !io::stdin().is_terminal() {
             let effect = if flags.prune { "--prune deletes" } else { "--overwrite replaces the values of" };
@@ -149,7 +149,7 @@ impl<'a> Target<'a> {
         };
         let working = Working::on(work);
         let mut out = working.above(out);
-        let mut report = Report::new(self.wish, origin, self.global.format() == Format::Json, &mut out);
+        let mut report = Report::new(self.options, origin, self.global.format() == Format::Json, &mut out);
         report.add_identical(plan.count(Outcome::Identical));
         let changes = plan.changes().zip(0..).map(|(change, done)| {
             if done % 100 == 0 {
@@ -167,7 +167,7 @@ impl<'a> Target<'a> {
         source: impl Iterator<Item = io::Result<Saved>>,
         origin: Origin,
     ) -> Result<Plan, Failure> {
-        let Wish { prefix, flags } = self.wish;
+        let KeyOptions { prefix, flags } = self.options;
         let comparison = Comparison::new(&self.client, flags.overwrite);
         // An import without a prefix says nothing about other keys, which its user may not be permitted to read.
         if prefix.is_empty() && matches!(origin, Origin::File | Origin::Directory) {
@@ -200,7 +200,7 @@ impl<'a> Target<'a> {
         output::confirm(&format!(
             "This {} with the prefix \"{}\" of the cluster at {}, to match {}.",
             effects.join(" and "),
-            Encoding::Text.show(&self.wish.prefix),
+            Encoding::Text.show(&self.options.prefix),
             self.global.endpoints,
             origin.name(),
         ))

@@ -8,7 +8,7 @@ use setstone::internal::error::Reason;
 use setstone::{Error, ErrorKind};
 use setstone_types::limits::TXN_OPERATIONS;
 
-use super::wish::Origin;
+use super::options::Origin;
 
 /// Maximum size of the keys and values in one transaction, in bytes; a larger key has a request of its own. It is
 /// below etcd's default `--max-request-bytes`, and limits how long a transaction holds up other clients.

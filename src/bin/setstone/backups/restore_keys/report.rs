@@ -5,8 +5,8 @@ use std::io::Write;
 
 use serde_json::Map;
 
+use super::options::{KeyOptions, Origin};
 use super::plan::{Outcome, Saved};
-use super::wish::{Origin, Wish};
 use crate::exit::{Exit, Failure};
 use crate::printing::output::{self, counted};
 use crate::printing::text::{Encoding, write_json};
@@ -48,7 +48,7 @@ fn names(outcome: Outcome) -> (&'static str, &'static str) {
 }
 
 pub(super) struct Report<'a> {
-    wish: &'a Wish,
+    options: &'a KeyOptions,
     origin: Origin,
     json: bool,
     out: &'a mut dyn Write,
@@ -59,10 +59,10 @@ pub(super) struct Report<'a> {
 }
 
 impl<'a> Report<'a> {
-    pub(super) fn new(wish: &'a Wish, origin: Origin, json: bool, out: &'a mut dyn Write) -> Self {
+    pub(super) fn new(options: &'a KeyOptions, origin: Origin, json: bool, out: &'a mut dyn Write) -> Self {
         let counts = BTreeMap::new();
         Self {
-            wish,
+            options,
             origin,
             json,
             out,
@@ -93,7 +93,7 @@ impl<'a> Report<'a> {
         let is_listed = match outcome {
             Outcome::Identical => false,
             Outcome::LeaseEnded | Outcome::TooLarge | Outcome::Denied => true,
-            _ => self.wish.flags.dry_run,
+            _ => self.options.flags.dry_run,
         };
         if !is_listed {
             return Ok(());
@@ -128,9 +128,9 @@ impl<'a> Report<'a> {
         }
         let changed = self.written() + self.count(Outcome::Deleted);
         let differs = changed + self.count(Outcome::Kept) > 0;
-        let exit = if self.wish.flags.check && differs { Exit::Differs } else { Exit::Ok };
+        let exit = if self.options.flags.check && differs { Exit::Differs } else { Exit::Ok };
         result.map(|()| exit).map_err(|failure| match changed {
-            written if written == 0 || self.wish.flags.dry_run => failure,
+            written if written == 0 || self.options.flags.dry_run => failure,
             written => {
                 let text = format!(
                     "the {} is incomplete after {}, and can be run again: {failure}",
@@ -152,7 +152,7 @@ impl<'a> Report<'a> {
 
     /// Fails if the store has refused keys.
     fn check_refused(&self) -> Result<(), Failure> {
-        let too_large = if self.wish.flags.overwrite {
+        let too_large = if self.options.flags.overwrite {
             "raise --max-request-bytes of the members"
         } else {
             "raise --max-request-bytes of the members, or use --overwrite, whose requests are a few bytes smaller"
@@ -179,7 +179,7 @@ impl<'a> Report<'a> {
 
     /// Returns the line about the keys of the source.
     fn summary(&self) -> String {
-        let prefix = Encoding::Text.show(&self.wish.prefix);
+        let prefix = Encoding::Text.show(&self.options.prefix);
         let total: i64 = OF_SOURCE.iter().map(|outcome| self.count(*outcome)).sum();
         let selection = match self.origin {
             Origin::Revision(revision) => format!(" with the prefix \"{prefix}\" from revision {revision}"),
@@ -203,7 +203,7 @@ impl<'a> Report<'a> {
         let counts: Vec<_> = occurring.map(|one| format!("{} {}", self.count(one), names(one).1)).collect();
         format!(
             "{} {} of {}{selection}: {}",
-            if self.wish.flags.dry_run { format!("Would {verb}") } else { done.to_owned() },
+            if self.options.flags.dry_run { format!("Would {verb}") } else { done.to_owned() },
             self.written(),
             counted(total, "key"),
             counts.join(", "),
@@ -212,7 +212,7 @@ impl<'a> Report<'a> {
 
     /// Returns the lines about all other keys, and about the transactions.
     fn notes(&self, complete: bool) -> Vec<String> {
-        let dry_run = self.wish.flags.dry_run;
+        let dry_run = self.options.flags.dry_run;
         let note = |outcome| {
             let count = self.count(outcome);
             let keys = counted(count, "key");
@@ -252,11 +252,11 @@ impl<'a> Report<'a> {
 
     fn print_json(&mut self, complete: bool) -> Result<(), Failure> {
         let mut fields = Map::new();
-        Encoding::Text.put_json(&mut fields, "prefix", &self.wish.prefix);
+        Encoding::Text.put_json(&mut fields, "prefix", &self.options.prefix);
         if let Origin::Revision(revision) | Origin::Prefix(revision) = self.origin {
             fields.insert("from_revision".into(), revision.into());
         }
-        fields.insert("dry_run".into(), self.wish.flags.dry_run.into());
+        fields.insert("dry_run".into(), self.options.flags.dry_run.into());
         fields.insert("complete".into(), complete.into());
         fields.insert("atomic".into(), (complete && self.transactions <= 1).into());
         fields.insert("transactions".into(), self.transactions.into());

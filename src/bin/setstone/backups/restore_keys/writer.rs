@@ -9,9 +9,9 @@ use setstone::client::txn::{delete, get, modified};
 use setstone::client::{self, Client, Range, Refusal, Txn};
 use setstone::{Error, ErrorKind};
 
+use super::options::Flags;
 use super::plan::{BatchLimits, Change, Outcome, RESTORE_KEYS_READS, Saved};
 use super::report::Report;
-use super::wish::Flags;
 use crate::exit::{Exit, Failure};
 
 pub(super) struct Writer<'a, 'o> {

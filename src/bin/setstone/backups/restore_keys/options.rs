@@ -28,13 +28,13 @@ pub(crate) struct Flags {
 
 /// The options of the command.
 #[derive(Clone, Debug)]
-pub(crate) struct Wish {
+pub(crate) struct KeyOptions {
     /// Prefix of the keys in the store. An empty one selects all keys.
     pub prefix: Bytes,
     pub flags: Flags,
 }
 
-impl Wish {
+impl KeyOptions {
     /// Fails if `--prune` could reach the keys of a neighbour, as `/pay` does those of `/payroll/`.
     pub(crate) fn new(prefix: Bytes, flags: Flags) -> Result<Self, Failure> {
         if flags.prune && !prefix.ends_with(b"/") {
