@@ -33,7 +33,7 @@ use std::sync::Arc;
 
 use crate::config::{HistoryMemory, Maintenance, Tuning};
 use crate::env::Clock;
-use crate::raft::Consensus;
+use crate::raft::{Consensus, Core, Peers, Reads, Writes};
 use crate::supervisor::Task;
 use crate::uploads::Uploading;
 
@@ -47,11 +47,20 @@ pub(crate) fn start(
     compared_clock: Option<Arc<dyn Clock>>,
     uploads: Option<Uploading>,
 ) {
-    let Consensus { core, peers, .. } = consensus;
+    let Consensus { core, peers, reads, writes, .. } = consensus;
     let maintenance = &tuning.maintenance;
     core.spawn(Task::Scrub, scrub::run(consensus.into(), volume.clone()));
     if maintenance.auto_compaction.is_some() || maintenance.corrupt_check_interval.is_some() {
-        core.spawn(Task::Timers, start_timed(consensus.clone(), maintenance.clone(), volume));
+        let timed = start_timed(
+            core.clone(),
+            peers.clone(),
+            reads.clone(),
+            writes.clone(),
+            consensus.into(),
+            maintenance.clone(),
+            volume,
+        );
+        core.spawn(Task::Timers, timed);
     }
     if compact_near_quota {
         quota::start(&consensus.into(), maintenance);
@@ -70,17 +79,21 @@ pub(crate) fn start(
 }
 
 /// Starts the duties whose periods may be longer than the life of a process, and keeps their timers.
-async fn start_timed(consensus: Consensus, maintenance: Maintenance, volume: Volume) {
-    let Consensus { core, peers, reads, writes, .. } = &consensus;
-    let progress = progress::Progress::resume(core, peers, reads, &volume).await;
+async fn start_timed(
+    core: Arc<Core>,
+    peers: Arc<Peers>,
+    reads: Arc<Reads>,
+    writes: Arc<Writes>,
+    comparison: corruption::ComparisonParts,
+    maintenance: Maintenance,
+    volume: Volume,
+) {
+    let progress = progress::Progress::resume(&core, &peers, &reads, &volume).await;
     if let Some(mode) = maintenance.auto_compaction {
-        core.spawn(
-            Task::AutoCompaction,
-            compactor::run(core.clone(), writes.clone(), mode, progress.clone()),
-        );
+        core.spawn(Task::AutoCompaction, compactor::run(core.clone(), writes, mode, progress.clone()));
     }
     if let Some(interval) = maintenance.corrupt_check_interval {
-        core.spawn(Task::Hashes, corruption::periodically((&consensus).into(), interval, progress.clone()));
+        core.spawn(Task::Hashes, corruption::periodically(comparison, interval, progress.clone()));
     }
-    progress.keep_saving(core, peers, volume).await;
+    progress.keep_saving(&core, &peers, volume).await;
 }
