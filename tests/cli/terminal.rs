@@ -165,6 +165,24 @@ fn pruning_asks_with_the_count_and_the_revision_of_the_source() {
 }
 
 #[test]
+fn a_write_during_the_question_is_overwritten_but_not_pruned() {
+    let member = Member::start(&["--memory"]);
+    for pair in ["from/a same", "to/a same", "to/b old", "to/c old"] {
+        member.must(&format!("put {pair}"));
+    }
+    let mut session =
+        Session::start(&["cp", "from/", "to/", "--overwrite", "--prune", "--endpoints", &member.endpoint]);
+    session.until("[y/N]");
+    for pair in ["to/a wrong", "to/c new", "to/d new"] {
+        member.must(&format!("put {pair}"));
+    }
+    session.keyboard.write_all(b"y\n").unwrap();
+    assert_eq!(block_on(session.process.exit_code()), 0);
+    assert_eq!(member.must("ls to/"), "to/a\nto/c\nto/d\n");
+    assert!(member.must("get to/a").contains("same"));
+}
+
+#[test]
 fn a_command_under_a_lock_keeps_its_terminal() {
     let member = Member::start(&["--memory"]);
     let script =

@@ -52,9 +52,9 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             Saved::new(&key, &kv.value, 0)
         }
     };
-    let mut source = target.read(&from, revision, convert, failure).await?.pairs().peekable();
-    if source.peek().is_none() {
+    let source = target.read(&from, revision, convert, failure).await?;
+    if source.pairs().next().is_none() {
         return Err(Failure::new(Exit::Failed, format!("no key has the prefix \"{shown_from}\"")));
     }
-    target.write(source, Origin::Prefix(revision), out).await
+    target.write(|| source.pairs(), Origin::Prefix(revision), out).await
 }

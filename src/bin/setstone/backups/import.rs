@@ -78,11 +78,13 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
         _ if is_standard => stage(io::stdin()),
         _ => std::fs::File::open(&path).and_then(stage),
     };
-    let pairs = sorted.map_err(refused)?.pairs();
-    let mut source = pairs
-        .filter_map(|pair| pair.and_then(|pair| moved(pair, &from, &options.prefix)).transpose())
-        .peekable();
-    if !from.is_empty() && source.peek().is_none() {
+    let sorted = sorted.map_err(refused)?;
+    let source = || {
+        sorted
+            .pairs()
+            .filter_map(|pair| pair.and_then(|pair| moved(pair, &from, &options.prefix)).transpose())
+    };
+    if !from.is_empty() && source().next().is_none() {
         return Err(refused(io::Error::other(format!(
             "no key has the prefix \"{}\"",
             Encoding::Text.show(&from)

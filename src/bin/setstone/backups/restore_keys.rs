@@ -106,9 +106,9 @@ impl<'a> Target<'a> {
                 sorter.push(Saved { is_deleted: change.deleted, ..pair })?;
             }
         }
-        let source = plan::existing(sorter.finish()?.pairs());
+        let changes = sorter.finish()?;
         working.end();
-        self.write(source, Origin::Revision(content.head().revision), out).await
+        self.write(|| plan::existing(changes.pairs()), Origin::Revision(content.head().revision), out).await
     }
 
     /// Brings back keys as they were at a revision that the store has not compacted.
@@ -120,14 +120,14 @@ impl<'a> Target<'a> {
         let convert = |kv: &KeyValue| Saved::new(&kv.key, &kv.value, kv.lease);
         let source =
             self.read(&self.options.prefix, revision, convert, |error| unreadable_history(error, revision));
-        let source = source.await?.pairs();
-        self.write(source, Origin::Revision(revision), out).await
+        let source = source.await?;
+        self.write(|| source.pairs(), Origin::Revision(revision), out).await
     }
 
     /// Writes the keys of a source, which are sorted and distinct. Reports the result, also that of a run that fails.
-    pub(crate) async fn write(
+    pub(crate) async fn write<I: Iterator<Item = io::Result<Saved>>>(
         self,
-        source: impl Iterator<Item = io::Result<Saved>>,
+        source: impl Fn() -> I,
         origin: Origin,
         out: &mut dyn Write,
     ) -> Result<Exit, Failure> {
@@ -137,9 +137,14 @@ impl<'a> Target<'a> {
             let effect = if flags.prune { "--prune deletes" } else { "--overwrite replaces the values of" };
             return Err(Failure::usage(format!("{effect} existing keys; confirm it with --yes")));
         }
-        let plan = self.compare(source, origin).await?;
-        if asks && !self.confirm(&plan, origin)? {
-            return Err(Failure::new(Exit::Failed, "nothing was changed"));
+        let mut plan = self.compare(source(), origin).await?;
+        if let Some(question) = self.question(&plan, origin).filter(|_| asks) {
+            if !output::confirm(&question)? {
+                return Err(Failure::new(Exit::Failed, "nothing was changed"));
+            }
+            // Clients have written while the question waited. That adds no deletion, because their keys are spared.
+            drop(plan);
+            plan = self.compare(source(), origin).await?;
         }
         let work = match origin {
             _ if flags.dry_run => compare::WORK,
@@ -187,17 +192,17 @@ impl<'a> Target<'a> {
         Ok(plan)
     }
 
-    /// Asks whether existing keys may be overwritten and deleted, if the plan has any.
-    fn confirm(&self, plan: &Plan, origin: Origin) -> io::Result<bool> {
+    /// Returns the question whether existing keys may be overwritten and deleted, if the plan has any.
+    fn question(&self, plan: &Plan, origin: Origin) -> Option<String> {
         let effects: Vec<_> = [("overwrites", Outcome::Overwritten), ("deletes", Outcome::Deleted)]
             .into_iter()
             .filter(|(_, outcome)| plan.count(*outcome) > 0)
             .map(|(verb, outcome)| format!("{verb} {}", counted(plan.count(outcome), "key")))
             .collect();
         if effects.is_empty() {
-            return Ok(true);
+            return None;
         }
-        output::confirm(&format!(
+        Some(format!(
             "This {} with the prefix \"{}\" of the cluster at {}, to match {}.",
             effects.join(" and "),
             Encoding::Text.show(&self.options.prefix),
