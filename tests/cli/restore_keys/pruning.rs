@@ -188,3 +188,31 @@ fn a_doubtful_source_or_prefix_changes_nothing() {
     }
     assert_eq!(store.revision(), before);
 }
+
+#[test]
+fn an_export_below_another_prefix_gets_no_double_slash() {
+    let store = Store::start(&[]);
+    for key in ["/q/a", "/r/a"] {
+        store.put(key, "v", 0);
+    }
+    let file = store.directory.path().join("export");
+    std::fs::write(&file, store.member.must("export /q/")).unwrap();
+    let before = store.content();
+    assert_fails(
+        &store.run(&format!("import {} --to /r/", file.display()), "--prune --yes"),
+        1,
+        "add --prefix",
+    );
+    assert_eq!(store.content(), before);
+}
+
+#[test]
+fn a_refused_write_does_not_call_the_source_empty() {
+    let store = Store::start(&[]);
+    for key in ["from/a", "to/extra"] {
+        store.put(key, "v", 0);
+    }
+    store.member.must("limit set to/ --keys 1");
+    let refused = store.run("cp from/ to/", "--yes");
+    assert!(code(&refused) == 1 && !stdout(&refused).contains("no key to copy"), "{refused:?}");
+}

@@ -100,6 +100,12 @@ fn moved(pair: Saved, from: &[u8], to: &[u8]) -> io::Result<Option<Saved>> {
         let key = Encoding::Text.show(&pair.key);
         return Err(io::Error::other(format!("an empty --to leaves nothing of the key \"{key}\"")));
     }
+    if from.is_empty() && to.ends_with(b"/") && rest.starts_with(b"/") {
+        let key = Encoding::Text.show(&pair.key);
+        return Err(io::Error::other(format!(
+            "--to would put two slashes into the key \"{key}\"; add --prefix with the prefix that it replaces"
+        )));
+    }
     Ok(Some(Saved { key: [to, rest].concat().into(), ..pair }))
 }
 

@@ -15,8 +15,20 @@ pub(super) fn read(root: &Path) -> io::Result<Sorted> {
     let _working = Working::on("reading the files");
     let root = root.canonicalize()?;
     let mut walk = Walk { root: root.clone(), open: Vec::new(), sorter: Sorter::new() };
-    walk.directory(root, Path::new(""))?;
+    in_one_version(&root, || walk.directory(root.clone(), Path::new("")))?;
     walk.sorter.finish()
+}
+
+/// Fails if the kubelet replaces the files of a mounted volume during `read`, which then has files of both versions.
+fn in_one_version(root: &Path, read: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let version = || fs::read_link(root.join("..data")).ok();
+    let before = version();
+    let result = read();
+    if version() == before {
+        result
+    } else {
+        Err(io::Error::other("the volume was updated while it was read; run the command again"))
+    }
 }
 
 struct Walk {
@@ -78,4 +90,23 @@ enum Found {
 
 fn named(name: &Path, error: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {error}", Path::new(".").join(name).display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn a_volume_that_is_updated_meanwhile_is_refused() -> io::Result<()> {
+        let root = tempfile::tempdir()?;
+        let link = root.path().join("..data");
+        symlink("..first", &link)?;
+        in_one_version(root.path(), || Ok(()))?;
+        let updated =
+            in_one_version(root.path(), || fs::remove_file(&link).and_then(|()| symlink("..second", &link)));
+        assert!(updated.is_err_and(|error| error.to_string().contains("was updated")));
+        Ok(())
+    }
 }

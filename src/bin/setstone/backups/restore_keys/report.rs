@@ -122,7 +122,9 @@ impl<'a> Report<'a> {
         if self.json {
             self.print_json(result.is_ok())?;
         } else {
-            for line in [self.summary()].into_iter().chain(self.notes(result.is_ok())) {
+            // Without a key of the source, it would call the source empty.
+            let has_summary = result.is_ok() || OF_SOURCE.iter().any(|outcome| self.count(*outcome) > 0);
+            for line in has_summary.then(|| self.summary()).into_iter().chain(self.notes(result.is_ok())) {
                 writeln!(self.out, "{line}")?;
             }
         }
