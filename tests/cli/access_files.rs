@@ -117,7 +117,9 @@ fn a_password_changes_only_after_it_has_failed() {
     assert_fails(&store.apply("users: {admin: }", "--user admin:second"), 1, "who runs the command");
 
     store.0.must("user add machine --no-password --user root:pw");
-    assert_fails(&store.apply("users: {machine: {password-file: pay.txt}}", ""), 1, "--no-password");
+    let refused = store.apply("users: {machine: {password-file: pay.txt}}", "");
+    assert!(code(&refused) == 1 && format!("{refused:?}").contains("--no-password"), "{refused:?}");
+    assert!(stdout(&refused).contains("signed tokens"), "{refused:?}");
 }
 
 #[test]

@@ -119,6 +119,11 @@ pub(super) async fn run(
                 cluster.take(step, &passwords).await.map_err(|failure| within(step, &failure))?;
             }
             report.add(step)?;
+            if let Step::ChangePassword(user) = step
+                && let Some(password) = passwords.get(user).filter(|_| !arguments.dry_run)
+            {
+                cluster.confirm_password(user, password).await.map_err(|failure| within(step, &failure))?;
+            }
         }
         if arguments.dry_run { Ok(()) } else { cluster.verify(&facts, &steps).await }
     };
@@ -309,7 +314,7 @@ impl Cluster {
                 let password = passwords
                     .get(user)
                     .ok_or_else(|| Failure::new(Exit::Failed, "it has no password file"))?;
-                return self.change_password(user, password).await;
+                client.user_change_password(user, password).await?
             }
             Step::GrantRole { user, role } => client.user_grant_role(user, role).await?,
             Step::RevokeRole { user, role } => client.user_revoke_role(user, role).await?,
@@ -331,9 +336,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// The cluster also acknowledges this for a user that can have no password, so a login must confirm it.
-    async fn change_password(&self, user: &str, password: &str) -> Result<(), Failure> {
-        self.client.user_change_password(user, password).await?;
+    /// The cluster also acknowledges a new password for a user that can have none, so a login must confirm it.
+    async fn confirm_password(&self, user: &str, password: &str) -> Result<(), Failure> {
         if self.log_in(user, password).await? == Login::Wrong {
             let text = "the new password does not work, as for a user that was added with --no-password; \
                         delete the user, or remove its password file";
@@ -387,7 +391,11 @@ struct Report<'a> {
 impl Report<'_> {
     fn add(&mut self, step: &Step) -> io::Result<()> {
         self.done.push(step.clone());
-        if self.json { Ok(()) } else { writeln!(self.out, "{step}") }
+        if self.json {
+            return Ok(());
+        }
+        // At once, because the run may be killed.
+        writeln!(self.out, "{step}").and_then(|()| self.out.flush())
     }
 
     /// Prints the summary, also of a run that has failed. `left` is what `--prune` would add.

@@ -118,7 +118,7 @@ fn scalar(text: &str) -> String {
     for one in text.chars() {
         match one {
             '"' | '\\' => quoted.extend(['\\', one]),
-            _ if is_unprintable(one) || matches!(one, '\u{feff}' | '\u{fffe}' | '\u{ffff}') => {
+            _ if is_unprintable(one) || matches!(one, '\u{a0}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}') => {
                 let _ = write!(quoted, "\\U{:08x}", u32::from(one));
             }
             _ => quoted.push(one),

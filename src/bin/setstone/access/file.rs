@@ -80,10 +80,19 @@ pub(super) fn at(line: u64, reason: impl std::fmt::Display) -> String {
 
 /// Parses the text of a file. An error names its line.
 pub(super) fn parse(content: &str) -> Result<Declared, String> {
+    // It would become part of a name or a prefix, where it cannot be seen.
+    if let Some((_, line)) = content.lines().zip(1..).find(|(line, _)| line.contains('\u{a0}')) {
+        return Err(at(
+            line,
+            "YAML reads a no-break space as text; replace it by a space, or write \"\\u00a0\"",
+        ));
+    }
+    // Many users may share one anchor. The other budgets bound what aliases expand to.
+    let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
     // An error has no snippet, because somebody may have put a password into the file.
-    let options = serde_saphyr::options! { with_snippet: false };
+    let options = serde_saphyr::options! { with_snippet: false, budget: budget };
     let document: Option<Document> =
-        serde_saphyr::from_str_with_options(content, options).map_err(|error| explain(&error, content))?;
+        serde_saphyr::from_str_with_options(content, options).map_err(|error| explain(&error))?;
     // A failed export leaves such a file, and `--check` must not pass with it.
     let document = document.ok_or("the file is empty; it needs a section `roles`, `users` or `limits`")?;
     let mut declared = Declared::default();
@@ -100,12 +109,22 @@ pub(super) fn parse(content: &str) -> Result<Declared, String> {
     Ok(declared)
 }
 
-/// Returns the parser's error, with a cause that cannot be seen in an editor.
-fn explain(error: &serde_saphyr::Error, content: &str) -> String {
-    match content.lines().position(|line| line.contains('\u{a0}')) {
-        Some(index) => format!("{error}; line {} has a no-break space, which YAML reads as text", index + 1),
-        None => error.to_string(),
+/// Returns the parser's error for a person. It ends an unknown field at the first word, which a password may follow.
+fn explain(error: &serde_saphyr::Error) -> String {
+    if let serde_saphyr::Error::SerdeUnknownField { field, expected, location } = error.without_snippet() {
+        let word = field
+            .split(|one: char| !one.is_ascii_alphabetic() && !"-_".contains(one))
+            .next()
+            .unwrap_or_default();
+        return at(location.line(), format!("unknown field `{word}`; use one of {}", expected.join(", ")));
     }
+    error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
+}
+
+/// Returns whether the members accept a role with the permissions for these keys.
+pub(super) fn fits_a_role<'a>(keys: impl Iterator<Item = &'a Keys> + Clone) -> bool {
+    let bytes: usize = keys.clone().map(|keys| keys.key.len() + keys.range_end.len()).sum();
+    keys.count() <= limits::PERMISSIONS_OF_ROLE && bytes <= limits::ROLE_BYTES
 }
 
 impl Declared {
@@ -117,8 +136,7 @@ impl Declared {
                 permission(&entry.value).map_err(|reason| at(entry.referenced.line(), reason))?;
             permit(&mut permissions, keys, access);
         }
-        let bytes: usize = permissions.keys().map(|keys| keys.key.len() + keys.range_end.len()).sum();
-        if permissions.len() > limits::PERMISSIONS_OF_ROLE || bytes > limits::ROLE_BYTES {
+        if !fits_a_role(permissions.keys()) {
             let most = format!(
                 "{} permissions, with {} bytes of keys",
                 limits::PERMISSIONS_OF_ROLE,

@@ -6,7 +6,7 @@ use std::fmt;
 use bytes::Bytes;
 use setstone::client::Access;
 
-use super::file::{Declared, at, overlap};
+use super::file::{Declared, at, fits_a_role, overlap};
 use super::rights::{Keys, Limit, ROOT, Rights, access_name, union};
 use crate::printing::output::counted;
 use crate::printing::text::{self, Encoding};
@@ -102,6 +102,7 @@ impl Facts<'_> {
         let pruned = if self.prune { self.unlisted() } else { Vec::new() };
         self.check_users(&pruned)?;
         self.check_limits(&pruned)?;
+        self.check_roles()?;
         let (deleted_roles, mut steps): (Vec<_>, Vec<_>) =
             pruned.into_iter().partition(|step| matches!(step, Step::DeleteRole(_)));
         let (own_password, passwords): (Vec<_>, Vec<_>) =
@@ -174,6 +175,21 @@ impl Facts<'_> {
             }
             if *self.caller == Caller::Unnamed && held.contains(ROOT) {
                 return refusal(format!("{loss}, who may be running the command; log in with --user"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a role that could not have its old and its new permissions at once.
+    fn check_roles(&self) -> Result<(), String> {
+        for (role, wanted) in &self.declared.rights.roles {
+            let held = self.present.roles.get(role).into_iter().flat_map(|held| held.keys());
+            let both: BTreeSet<&Keys> = held.chain(wanted.keys()).collect();
+            if self.gains(role).next().is_some() && !fits_a_role(both.iter().copied()) {
+                return Err(format!(
+                    "the role {} has no room for its new permissions beside its old ones; put them into a new role",
+                    text::name(role)
+                ));
             }
         }
         Ok(())

@@ -48,6 +48,8 @@ fn a_bad_file_is_refused_with_its_line() {
         ("users:\nroles:\nuser:\n".into(), "unknown field"),
         (limit("{prefix: a/, keys: 1}"), "overlaps that of line 2"),
         (role("prefix:\u{a0}a"), "no-break space"),
+        (role("{access: read, prefix: a/\u{a0}}"), "no-break space"),
+        ("users:\n  a:\n  b: {password:hunter2}\n".into(), "password-file"),
         (limit("{prefix: b, keys: '100,000'}"), "only digits"),
         (limit("{prefix: b}"), "above 0"),
         (limit("{prefix: b, keys: 0, bytes: 1}"), "above 0"),
@@ -56,12 +58,32 @@ fn a_bad_file_is_refused_with_its_line() {
     ] {
         let refusal = between("{}", &text, &Caller::Nobody).unwrap_err();
         assert!(refusal.contains("line 3") && refusal.contains(reason), "{text}: {refusal}");
-        assert!(!refusal.contains("hunter2"), "{refusal}");
+        assert!(!refusal.contains("hunter2") && !refusal.contains("Options"), "{refusal}");
     }
     for nothing in ["", "# a comment\n"] {
         assert!(parse(nothing).unwrap_err().contains("the file is empty"));
     }
     assert!(parse("users:\n  a:\n---\nusers:\n  b:\n").is_err());
+}
+
+#[test]
+fn many_users_may_share_an_anchor() {
+    let users: Vec<_> = (1..500).map(|number| format!("  u{number}: *team")).collect();
+    let text = format!("users:\n  u0: &team {{roles: [pay]}}\n{}", users.join("\n"));
+    assert_eq!(parse(&text).unwrap().rights.users.len(), 500);
+}
+
+#[test]
+fn a_role_without_room_for_its_old_and_new_permissions_is_refused_before_a_change() {
+    let role = |region: &str| {
+        let entry =
+            |number| format!("{{prefix: /production/{region}/services/service-{number}/, access: read}}");
+        format!("roles: {{a: [{}]}}", (0..300).map(entry).collect::<Vec<_>>().join(", "))
+    };
+    assert_eq!(between(&role("eu-west"), &role("eu-west"), &Caller::Nobody), Ok(vec![]));
+    assert!(
+        between(&role("eu-west"), &role("eu-north"), &Caller::Nobody).unwrap_err().contains("a new role")
+    );
 }
 
 #[test]
