@@ -156,6 +156,10 @@ async fn a_restore_needs_room_for_what_it_stores_and_is_saved_again() {
 
     restore_too_much(&members).await;
 
+    // On a short volume, a slow backup that keeps the refused content gives way to writes.
+    members[0].volume.total.fetch_add(512 * MIB, Ordering::Relaxed);
+    let known_free = || members[0].node().metrics().disk_free_bytes.get() as u64;
+    eventually("a check of the larger volume", || known_free() > 256 * MIB).await;
     // The engine holds the restored content in another area now, and remains of the refused one.
     store.backup(&file).await.unwrap();
     let mut saved = setstone_backups::open(&setstone_env::real_files::RealFiles, file.as_ref()).unwrap();
