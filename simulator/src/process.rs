@@ -63,7 +63,7 @@ async fn live(shared: &Shared, pod: &Pod, process: &Process) -> String {
     // Each client knows one member, and a disk that is always slow would send it away for ever.
     let mut config = shared.config(ordinal);
     config.internal.open_small = Some(setstone_world::journal::open);
-    // Nobody reads the warning, and further messages would change what each seed does.
+    // No check reads the warning, and further messages would change what each seed does.
     config.internal.compares_clocks = false;
     config.internal.serve_when_slow = shared.ground.has_unequal_disks();
     config.internal.has_reserve_file = shared.plan.has_reserve_file();

@@ -258,6 +258,7 @@ impl Speaker {
         let named = Arc::clone(named);
         Some(Box::pin(async move {
             named.hung_up.cancelled().await;
+            // The delay is the purpose: the peer must first read why it is refused.
             tokio::time::sleep(PEER_HANG_UP).await;
         }))
     }

@@ -151,6 +151,7 @@ pub(crate) async fn digests_periodically(parts: ComparisonParts) {
     let (duty, mut unclear) = (parts.core.duty(Task::Digests), UnclearRounds::default());
     duty.rests(DIGESTS_INTERVAL);
     loop {
+        // A store that differs causes no event, so the comparison is periodic.
         tokio::time::sleep(DIGESTS_INTERVAL).await;
         let (verdict, cause) = compare_digests(&parts).await;
         if verdict != Verdict::NotCompared {

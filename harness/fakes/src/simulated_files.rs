@@ -483,6 +483,7 @@ impl Files for SimulatedFiles {
         if ON_VIRTUAL_TIME.get() {
             self.disk.lock().may_overdraw = true;
         } else {
+            // As on a real volume, nothing announces free space.
             std::thread::sleep(setstone_env::files::FULL_VOLUME_PAUSE);
         }
     }

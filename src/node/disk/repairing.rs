@@ -76,6 +76,7 @@ impl LocalDisk {
             }
             repair.answers = refusals;
         }
+        // No peer announces that it has a snapshot to offer.
         tokio::time::sleep(REPAIR_RETRY).await;
         Ok(None)
     }

@@ -218,6 +218,7 @@ impl Cluster {
                 eprintln!("Waiting: {}", setstone::internal::error::without_passwords(&failure.text));
                 last = failure.text;
             }
+            // No call waits until a cluster is up, or until it enables authentication.
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -241,7 +242,7 @@ impl Cluster {
         let caller = match &self.user {
             Some(name) => Caller::Named(name.clone()),
             None if is_enabled => Caller::Unnamed,
-            None => Caller::Nobody,
+            None => Caller::Anonymous,
         };
         Ok((is_enabled || !arguments.require_auth).then_some(State::Open(caller)))
     }

@@ -89,7 +89,7 @@ pub(super) fn parse(content: &str) -> Result<Declared, String> {
     }
     // Many users may share one anchor. The other budgets bound what aliases expand to.
     let budget = serde_saphyr::budget! { enforce_alias_anchor_ratio: false };
-    // An error has no snippet, because somebody may have put a password into the file.
+    // An error has no snippet, because the file may contain a password.
     let options = serde_saphyr::options! { with_snippet: false, budget: budget };
     let document: Option<Document> =
         serde_saphyr::from_str_with_options(content, options).map_err(|error| explain(&error))?;

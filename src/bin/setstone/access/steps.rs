@@ -18,7 +18,7 @@ pub(super) enum Caller {
     /// A certificate or a token names it, so it may be any holder of the role `root`.
     Unnamed,
     /// Authentication is off.
-    Nobody,
+    Anonymous,
 }
 
 /// One call.
@@ -108,7 +108,7 @@ impl Facts<'_> {
         let (own_password, passwords): (Vec<_>, Vec<_>) =
             self.wrong_passwords.iter().cloned().partition(|user| self.is_caller(user));
         let (early, late) = self.revocations();
-        // Whoever loses access does so before a role gains a permission, if that takes nothing that stays.
+        // Users lose access before a role gains a permission, unless they would then miss a right that they keep.
         steps.extend(passwords.into_iter().map(Step::ChangePassword));
         steps.extend(early);
         self.widen_roles(&mut steps);

@@ -56,7 +56,7 @@ fn a_bad_file_is_refused_with_its_line() {
         (limit("{prefix: b, bytes: lots}"), "not a number of bytes"),
         (limit("{prefix: '', keys: 1}"), "1 to 512 bytes"),
     ] {
-        let refusal = between("{}", &text, &Caller::Nobody).unwrap_err();
+        let refusal = between("{}", &text, &Caller::Anonymous).unwrap_err();
         assert!(refusal.contains("line 3") && refusal.contains(reason), "{text}: {refusal}");
         assert!(!refusal.contains("hunter2") && !refusal.contains("Options"), "{refusal}");
     }
@@ -80,9 +80,9 @@ fn a_role_without_room_for_its_old_and_new_permissions_is_refused_before_a_chang
             |number| format!("{{prefix: /production/{region}/services/service-{number}/, access: read}}");
         format!("roles: {{a: [{}]}}", (0..300).map(entry).collect::<Vec<_>>().join(", "))
     };
-    assert_eq!(between(&role("eu-west"), &role("eu-west"), &Caller::Nobody), Ok(vec![]));
+    assert_eq!(between(&role("eu-west"), &role("eu-west"), &Caller::Anonymous), Ok(vec![]));
     assert!(
-        between(&role("eu-west"), &role("eu-north"), &Caller::Nobody).unwrap_err().contains("a new role")
+        between(&role("eu-west"), &role("eu-north"), &Caller::Anonymous).unwrap_err().contains("a new role")
     );
 }
 
@@ -98,7 +98,7 @@ fn names_and_keys_stay_text() {
 fn pruning_spares_root_its_holders_and_empty_sections() {
     let present = "roles: {a: [], b: [], c: [], d: []}\nlimits: [{prefix: p/, keys: 1}]\n\
                    users: {ROOT: {roles: [b]}, admin: {roles: [root, c]}, u: {roles: [a]}, v: {roles: [d]}}";
-    let prune = |wanted| between(present, wanted, &Caller::Nobody);
+    let prune = |wanted| between(present, wanted, &Caller::Anonymous);
     for nothing in ["{}", "roles:\nusers: {}\nlimits: []"] {
         assert_eq!(prune(nothing), Ok(vec![]));
     }
@@ -113,7 +113,7 @@ fn pruning_spares_root_its_holders_and_empty_sections() {
     );
     let nested = parse("limits: [{prefix: p/q/, keys: 2}]").unwrap();
     assert!(
-        steps(&nested, &parse(present).unwrap().rights, &Caller::Nobody, false)
+        steps(&nested, &parse(present).unwrap().rights, &Caller::Anonymous, false)
             .unwrap_err()
             .contains("overlaps")
     );
@@ -131,7 +131,7 @@ fn the_caller_loses_no_role() {
 fn a_user_that_leaves_a_role_never_has_its_new_permission() {
     let wanted = "roles: {a: [{key: k, access: read}]}\nusers: {u: }";
     assert_eq!(
-        between("roles: {a: []}\nusers: {u: {roles: [a]}, v: {roles: [a]}}", wanted, &Caller::Nobody)
+        between("roles: {a: []}\nusers: {u: {roles: [a]}, v: {roles: [a]}}", wanted, &Caller::Anonymous)
             .unwrap(),
         ["user v: delete", "user u: revoke the role a", "role a: read on the key k"]
     );
@@ -191,12 +191,12 @@ proptest! {
     fn the_steps_reach_the_file_and_never_lack_a_right_that_stays(mut rights in few_rights(), wanted in few_rights()) {
         let staying = &effective(&rights) & &effective(&wanted);
         let declared = Declared { rights: wanted, ..Declared::default() };
-        for step in steps(&declared, &rights, &Caller::Nobody, true).unwrap() {
+        for step in steps(&declared, &rights, &Caller::Anonymous, true).unwrap() {
             take(&mut rights, step);
             prop_assert!(effective(&rights).is_superset(&staying));
         }
         prop_assert_eq!(&rights, &declared.rights);
-        prop_assert_eq!(steps(&declared, &rights, &Caller::Nobody, true), Ok(vec![]));
+        prop_assert_eq!(steps(&declared, &rights, &Caller::Anonymous, true), Ok(vec![]));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What the [`Uploader`](super::Uploader) is told, and what it asks for.
+//! The inputs and outputs of the [`Uploader`](super::Uploader).
 
 use std::time::Duration;
 
