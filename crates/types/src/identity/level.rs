@@ -14,7 +14,7 @@ impl Level {
     /// The level of Setstone 0.1.
     pub const FIRST: Self = Self(1);
     /// The highest level that this version reads.
-    pub const NEWEST: Self = Self(6);
+    pub const NEWEST: Self = Self(7);
 
     /// Returns the level that a message names. Members of Setstone 0.1 send none.
     pub const fn from_wire(number: u32) -> Self {
