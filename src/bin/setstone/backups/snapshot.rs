@@ -32,7 +32,7 @@ use crate::inputs::saved::{KeyOption, Moment};
 use crate::printing::output::{self, header_json};
 use crate::printing::progress::Working;
 
-/// Save a snapshot of a member's store; list, verify or restore saved ones
+/// Save a backup of a member's store; list, verify or restore backups
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:

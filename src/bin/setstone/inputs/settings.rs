@@ -39,6 +39,41 @@ const COMMON: [&str; 18] = [
     "log",
 ];
 
+/// Settings that few installations change. `serve --help` lists them last, under a heading of their own.
+const RARE: &[&str] = &[
+    "api-server",
+    "dns-server",
+    "exit-with-stdin",
+    "listen-client-plain",
+    "listen-admin-tls",
+    "max-concurrent-streams",
+    "max-open-files",
+    "serve-when-slow",
+    "allow-stale-reads",
+    "watch-progress-notify-interval",
+    "auto-tls",
+    "peer-auto-tls",
+    "self-signed-cert-validity",
+    "peer-client-cert-file",
+    "peer-client-key-file",
+    "peer-skip-client-san-verification",
+    "tls-max-version",
+    "cipher-suites",
+    "bcrypt-cost",
+    "engine-cache",
+    "log-segment",
+    "log-cache",
+    "log-before-snapshot",
+    "log-entries-kept",
+    "unsafe-no-fsync",
+    "disk-reserve",
+    "reserve-file",
+    "initial-corrupt-check",
+    "corrupt-check-time",
+    "seed-revision",
+    "warning-apply-duration",
+];
+
 fn flag(setting: &Setting) -> Arg {
     let short = match (first_sentence(setting.help), setting.default) {
         (sentence, "") => sentence.to_owned(),
@@ -55,9 +90,12 @@ fn flag(setting: &Setting) -> Arg {
 
 impl clap::Args for Flags {
     fn augment_args(command: Command) -> Command {
-        GROUPS.into_iter().fold(command, |command, (heading, settings)| {
-            command.args(settings.iter().map(|setting| flag(setting).help_heading(heading)))
-        })
+        let is_rare = |setting: &&Setting| RARE.contains(&setting.name);
+        let command = GROUPS.into_iter().fold(command, |command, (heading, settings)| {
+            let usual = settings.iter().filter(|setting| !is_rare(setting));
+            command.args(usual.map(|setting| flag(setting).help_heading(heading)))
+        });
+        command.args(settings::all().filter(is_rare).map(|setting| flag(setting).help_heading("Advanced")))
     }
 
     fn augment_args_for_update(command: Command) -> Command {

@@ -13,6 +13,13 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Control access", &["auth", "user", "role"]),
 ];
 
+/// The first thing that `setstone --help` shows. Each command works in every build.
+const FIRST_STEPS: [(&str, &str); 3] = [
+    ("setstone serve", "Run a member on this machine"),
+    ("setstone put color blue", "In a second terminal, write a key"),
+    ("setstone get color", "Read it"),
+];
+
 /// Returns the visible commands under their headings. The last heading has those that are in no group.
 pub(crate) fn groups(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
     let named = GROUPS.map(|(heading, names)| {
@@ -23,10 +30,12 @@ pub(crate) fn groups(root: &Command) -> Vec<(&'static str, Vec<&Command>)> {
     named.into_iter().chain([("Other commands", others.collect())]).collect()
 }
 
-/// Lists the commands in groups, each with the first sentence of its help. The parser knows only one list.
+/// Lists the first steps, and then the commands in groups, each with the first sentence of its help. The parser knows
+/// only one list.
 pub(crate) fn with_groups(root: Command) -> Command {
     let (header, literal) = (*root.get_styles().get_header(), *root.get_styles().get_literal());
-    let mut lines = Vec::new();
+    let mut lines = vec![format!("\n{header}Try it:{header:#}")];
+    lines.extend(FIRST_STEPS.map(|(line, effect)| format!("  {literal}{line:<25}{literal:#} {effect}")));
     for (heading, commands) in groups(&root) {
         lines.push(format!("\n{header}{heading}:{header:#}"));
         for command in commands {
@@ -93,6 +102,32 @@ mod tests {
             "Exit codes:",
         ] {
             assert!(text.contains(part), "{part}: {text}");
+        }
+    }
+
+    #[test]
+    fn the_help_begins_with_three_commands_that_parse_and_leads_to_backups() {
+        let text = help("setstone --help");
+        let first = text.split("\n\n").find(|paragraph| paragraph.contains(":\n  ")).unwrap();
+        let lines = first.strip_prefix("Try it:\n").unwrap().lines();
+        let commands: Vec<_> = lines.map(|line| line.trim().split("  ").next().unwrap()).collect();
+        assert_eq!(commands.len(), 3, "{text}");
+        for line in commands {
+            crate::command().try_get_matches_from(line.split(' ')).unwrap();
+        }
+        assert!(
+            text.lines().any(|line| line.starts_with("  snapshot ") && line.contains("backup")),
+            "{text}"
+        );
+    }
+
+    #[test]
+    fn the_long_help_of_serve_has_the_rare_settings_last() {
+        let text = help("setstone serve --help");
+        let (usual, rare) = text.split_once("\nAdvanced:\n").unwrap();
+        assert!(usual.contains("--data-dir <") && rare.contains("--log-segment <"), "{text}");
+        for (heading, _) in setstone::internal::settings::GROUPS {
+            assert!(usual.contains(&format!("\n{heading}:\n")), "{heading}: {text}");
         }
     }
 
