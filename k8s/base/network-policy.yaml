@@ -16,7 +16,7 @@ spec:
         - podSelector:
             matchLabels:
               app.kubernetes.io/name: setstone
-    # Clients need no login, so they must be in this namespace. The component all-namespaces admits every source.
+    # Authentication is off, so clients must be in this namespace. The component all-namespaces admits every source.
     - ports:
         - port: client
       from:

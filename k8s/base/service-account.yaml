@@ -4,7 +4,7 @@
 # - endpointslices: after all pods were replaced, they find each other only when the DNS cache expires. They do not
 #   know their nodes and zones.
 # - persistentvolumeclaims: pods with empty volumes may found a cluster beside the claims that hold the data. A single
-#   pod whose StatefulSet was changed before its first start founds none, because its volume may replace a lost one.
+#   pod whose StatefulSet was changed before its first start bootstraps none, because its volume may replace a lost one.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

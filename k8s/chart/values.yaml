@@ -83,11 +83,11 @@ extraEnvVars: []
 # Backup that a new cluster starts from, or a folder of backups: s3://, gs://, az://, https:// or a path. With the folder
 # of backup.to and seedMayBeEmpty, the same values serve for the first installation and for one after a total loss.
 seed: null
-# Whether a folder without backups founds an empty cluster. Otherwise the pods wait for a backup.
+# Whether a folder without backups bootstraps an empty cluster. Otherwise the pods wait for a backup.
 seedMayBeEmpty: false
 # Time (2026-01-31T09:30:00Z) or revision in that folder to start from, instead of the newest, and the id of the cluster or history
 # whose backups to use, in quotes. With either, the folder may not be empty. Remove both once the cluster runs, or an
-# installation after the next loss waits for an operator.
+# installation after the next loss waits for a person.
 seedAt: ""
 seedCluster: ""
 # "keep" continues at the revision of the backup. "jump" continues far above it, so that watchers read again. The default,
@@ -272,7 +272,7 @@ persistentVolumeClaimRetentionPolicy:
   whenDeleted: Retain
 
 service:
-  # ClusterIP, which is the default, NodePort or LoadBalancer. The last two, and externalIPs, need a login or
+  # ClusterIP, which is the default, NodePort or LoadBalancer. The last two, and externalIPs, need authentication or
   # exposeWithoutLogin.
   type: null
   ports:
@@ -317,7 +317,7 @@ pdb:
 
 networkPolicy:
   enabled: true
-  # true admits every source to the client port, or without a login this namespace: see exposeWithoutLogin. false admits
+  # true admits every source to the client port, or without authentication this namespace: see exposeWithoutLogin. false admits
   # only its pods with the label RELEASE-client="true".
   allowExternal: true
   # Further rules. One without `ports` also opens the peer port: see auth.peer.networkProtected.

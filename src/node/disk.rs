@@ -108,7 +108,7 @@ fn check_import(
         matches!(&config.cluster, Cluster::Initial(initial) if initial.existing || config.seed.is_some());
     if directory.has_etcd() && may_found && !is_arranged {
         return Err(Error::Disk(format!(
-            "{} was the data directory of an etcd, so no empty cluster is founded there. Nothing was changed. \
+            "{} was the data directory of an etcd, so no empty cluster is bootstrapped there. Nothing was changed. \
              Start `setstone etcd` on it, or use another directory",
             directory.root().display()
         )));

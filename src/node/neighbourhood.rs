@@ -90,7 +90,7 @@ pub(super) fn check(config: &Config, local: &dyn Local) -> Result<(), StartError
     if let Some(mistake) = &config.internal.alone_by_mistake {
         if disk.is_fresh() {
             return Err(StartError::Setting(format!(
-                "this member would found a cluster of its own: {mistake}"
+                "this member would bootstrap a cluster of its own: {mistake}"
             )));
         }
         tracing::warn!(

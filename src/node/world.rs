@@ -57,7 +57,7 @@ pub(super) fn kubernetes(config: &Config) -> Result<Option<Arc<dyn Kubernetes>>,
     let Some(mut server) = ApiServer::new(pod, config.api_server.as_deref()).map_err(Error::Start)? else {
         tracing::warn!(
             "this pod has no service account token, so it cannot follow `kubectl scale`: run `setstone members resize N` \
-             before it. A single pod founds a cluster only after `setstone bootstrap`"
+             before it. A single pod creates a cluster only after `setstone bootstrap`"
         );
         return Ok(None);
     };

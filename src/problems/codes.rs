@@ -51,15 +51,15 @@ codes! {
          Then run `setstone compact REVISION` with the current revision, `setstone defrag --cluster` and `setstone alarm disarm` \
          (docs/errors.md, \"A full store\")";
     Corrupt "corrupt" Critical Cluster
-        "see docs/disasters.md, \"A member that differs\". If a promotion below level 5 has blocked this cluster, keep the alarm";
+        "see docs/disasters.md, \"A member that differs\". If the promotion of a standby has blocked this cluster, keep the alarm";
     BackupUnusable "backup_unusable" Critical Cluster
         "save a backup with `setstone snapshot save`, and check the folder";
     BackupKeyUnusable "backup_key_unusable" Critical Member
         "correct the file of --backup-key-file; the member reads it again by itself";
     AuthenticationOff "authentication_off" Critical Member
-        "run `setstone auth enable`, or remove --root-password-file if the store is meant to be open";
+        "run `setstone auth enable`, or remove --root-password-file if the store is meant to run without authentication";
     StandbyHalted "standby_halted" Critical Cluster
-        "`setstone standby reload --from SOURCE` discards the data and follows again; if it has the best data, and clients use no other cluster, `setstone standby promote --force` opens it";
+        "`setstone standby reload --from SOURCE` discards the data and follows again; if it has the best data, and clients use no other cluster, `setstone standby promote --force` makes it the primary";
     TwoPrimaries "two_primaries" Critical Cluster
         "run `setstone standby demote --from PRIMARY` at the cluster that clients must not use";
     NoPrimary "no_primary" Critical Cluster "run `setstone standby promote --from SOURCE` at this cluster again";

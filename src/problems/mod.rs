@@ -120,7 +120,7 @@ fn of_member(status: &MemberStatus) -> Vec<Problem> {
         (Code::StandbyFull, lack_of_quota(status)),
         (
             Code::RequestUnfulfilled,
-            status.request.as_ref().map(|what| format!("an operator's request, {what}")),
+            status.request.as_ref().map(|what| format!("a request to bootstrap or recover, {what}")),
         ),
         (Code::FolderIsAhead, status.folder_note.clone()),
         (

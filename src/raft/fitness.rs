@@ -105,7 +105,7 @@ impl Cause {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Membership => "the membership plan or an operator has chosen another leader",
+            Self::Membership => "the membership plan or a person has chosen another leader",
             Self::DamagedState => "the state of this leader is damaged",
             Self::MissingKey => "this leader has no key for the backups",
             Self::SickDisk => "the disk of this leader is sick",

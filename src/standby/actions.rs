@@ -192,8 +192,8 @@ impl Actions {
         }
         if state.value.source.is_some() {
             return Err(Error::Invalid(
-                "the cluster follows already, so --cut-over alone does not say whether its Setstone source must close. The \
-                 cluster keeps its data, and nothing was changed. To close the source and take its place, run `setstone \
+                "the cluster follows already, so --cut-over alone does not say whether its Setstone source must be demoted. The \
+                 cluster keeps its data, and nothing was changed. To demote the source and take its place, run `setstone \
                  standby promote --from SOURCE`. For an independent copy, see docs/migrating.md".into()));
         }
         let ours = self.to.call(roles::read).await?;
@@ -390,7 +390,7 @@ impl Actions {
         // The copier of an old primary may have closed it at the same moment.
         if old.probe().await.is_ok_and(|(_, now)| !now.is_writable()) {
             return Err(Error::Invalid(format!(
-                "this cluster is demoted, but {primary} has closed meanwhile, so neither accepts writes. Run `setstone \
+                "this cluster is demoted, but {primary} has been demoted too, so neither accepts writes. Run `setstone \
                  standby promote --force` at the one to keep"
             )));
         }

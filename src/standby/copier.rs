@@ -151,7 +151,7 @@ async fn close(
         return Err(Error::NotServing("another process has changed the cluster".into()));
     }
     Ok(Rest::Closed(format!(
-        "{primary} has replaced this cluster in a failover, so this one is closed at revision {}, and keeps its data",
+        "{primary} has replaced this cluster in a failover, so this one is demoted at revision {}, and keeps its data",
         now.revision
     )))
 }

@@ -27,8 +27,8 @@ pub(super) async fn open(
                      that end it must run at this cluster"
                 }
                 Purpose::Failover => {
-                    "the cluster is below level 6, so the failover is not recorded: if the old primary returns, close \
-                     it with `setstone standby demote`"
+                    "the cluster is below level 6, so the failover is not recorded: if the old primary returns, run \
+                     `setstone standby demote` there"
                 }
             });
             return open_without_record(to, least).await;
@@ -90,7 +90,7 @@ pub(super) fn check_may_be_lost(error: &Error) -> Result<(), Error> {
     }
     let why = if let Error::Invalid(text) = error { text } else { &error.to_string() };
     Err(Error::Invalid(format!(
-        "the source answers, and may accept writes ({why}); nothing was changed. Correct its address, login or \
+        "the source answers, and may accept writes ({why}); nothing was changed. Correct its address, credentials or \
          certificates. To give it up, fence it, or omit --from and SETSTONE_FROM"
     )))
 }

@@ -30,9 +30,9 @@ pub(super) async fn of_force(old: Option<&SourceCluster>, to: &mut Target) -> Re
     }
     let last = Last::of(to).await?;
     let fate = if roles::records_purposes(&ours) {
-        "The copier of the source closes it as soon as it reaches this cluster"
+        "The copier of the source demotes it as soon as it reaches this cluster"
     } else {
-        "It does not close the source"
+        "It does not demote the source"
     };
     let (revision, source) = match old {
         Some(old) => {
@@ -107,7 +107,7 @@ pub(super) async fn of_reload(old: &SourceCluster, to: &mut Target) -> Result<Do
     verdict::check_no_drill(&theirs)?;
     if state.value.source.is_none() {
         return Err(Error::Invalid(
-            "the cluster at --endpoints is a primary or a drill; nothing was changed. If clients must not use it, close it first \
+            "the cluster at --endpoints is a primary or a drill; nothing was changed. If clients must not use it, demote it first \
              with `setstone standby demote`".into(),
         ));
     }

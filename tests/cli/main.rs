@@ -167,7 +167,7 @@ fn a_tour_of_the_client_commands() {
     assert_fails(&compacted, 1, "required revision has been compacted");
     assert!(stdout(&member.run(&["status"])).contains("leader"));
     assert!(stdout(&member.run(&["members"])).contains("setstone-0"));
-    assert!(stdout(&member.run(&["events", "--last", "3"])).contains("founded cluster"));
+    assert!(stdout(&member.run(&["events", "--last", "3"])).contains("bootstrapped cluster"));
     let admin = output(&["status", "--admin", &member.admin]);
     assert_eq!(code(&admin), 0, "{}", stderr(&admin));
     assert!(stdout(&admin).contains("[+]"), "{}", stdout(&admin));

@@ -196,7 +196,7 @@ fn force_and_the_way_back_say_what_they_give_up() {
     assert_fails(
         &standby(&west, None, "promote --force"),
         2,
-        "closes it as soon as it reaches this cluster. Confirm it with --yes",
+        "demotes it as soon as it reaches this cluster. Confirm it with --yes",
     );
     assert_fails(&west.run(&["put", "early", "1"]), 1, "follows another one");
     let forced = json(&standby(&west, None, "promote --force --yes --json"));

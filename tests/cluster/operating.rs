@@ -177,7 +177,7 @@ async fn members_are_changed_by_hand() {
     // The cluster's event log has the changes, and a pod explains its state.
     let told = events(&world).await;
     for expected in [
-        "founded cluster",
+        "bootstrapped cluster",
         &format!("setstone-{leader} left the cluster"),
         &format!("setstone-{} became a voter", spare.ordinal()),
         "joined again, because the disk was lost",

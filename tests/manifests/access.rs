@@ -75,7 +75,7 @@ fn only_a_store_with_a_login_is_exposed_by_default() {
                 Ok(_) => assert!(is_exposed, "{values}: {service}"),
                 Err(error) => {
                     assert!(
-                        !is_exposed && error.contains(&format!("{named} needs a login")),
+                        !is_exposed && error.contains(&format!("{named} needs authentication")),
                         "{values}: {error}"
                     );
                     assert!(error.contains("exposeWithoutLogin=true"), "{error}");
@@ -84,7 +84,7 @@ fn only_a_store_with_a_login_is_exposed_by_default() {
         }
     }
     let error = render("a", "{networkPolicy: {enabled: false}, service: {type: NodePort}}").unwrap_err();
-    assert!(error.contains("needs a login"), "{error}");
+    assert!(error.contains("needs authentication"), "{error}");
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_store_is_exposed_only_after_the_rollout_of_its_login() {
     for login in [USERS, CERTIFICATES] {
         let published = format!("{login}\nservice: {{type: LoadBalancer}}");
         let error = upgrade(&confined, &published).unwrap_err();
-        assert!(error.contains("Add the login in one upgrade"), "{error}");
+        assert!(error.contains("Enable authentication in one upgrade"), "{error}");
         let first = upgrade(&confined, login).unwrap();
         assert_eq!(admits(first.values(), "client"), Admits::OwnNamespace);
         assert!(notes(&first).contains("stays closed to other namespaces"));

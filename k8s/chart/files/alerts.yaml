@@ -44,7 +44,7 @@ groups:
           severity: critical
         annotations:
           runbook: k8s/README.md#what-needs-manual-action
-          summary: A member waits for an operator.
+          summary: A member waits for manual action.
           description: "`setstone status` in the pod of {{ $labels.instance }} names the command that helps."
       - alert: SetstoneAlarm
         expr: |

@@ -171,13 +171,13 @@
 {{- if not (include "setstone.mayExpose" .) }}
 {{- $remedy := "set auth.rbac.existingSecret or auth.client.enableAuthentication. To expose the store all the same, set exposeWithoutLogin=true" }}
 {{- if include "setstone.awaitsLogin" . }}
-{{- $remedy = "the running pods ask for none yet. Add the login in one upgrade, and this value in the next" }}
+{{- $remedy = "the running pods do not require it yet. Enable authentication in one upgrade, and this value in the next" }}
 {{- end }}
 {{- if has $v.service.type (list "NodePort" "LoadBalancer") }}
-{{- $wrong = append $wrong (printf "service.type %s needs a login: %s" $v.service.type $remedy) }}
+{{- $wrong = append $wrong (printf "service.type %s needs authentication: %s" $v.service.type $remedy) }}
 {{- end }}
 {{- if $v.service.externalIPs }}
-{{- $wrong = append $wrong (printf "service.externalIPs needs a login: %s" $remedy) }}
+{{- $wrong = append $wrong (printf "service.externalIPs needs authentication: %s" $remedy) }}
 {{- end }}
 {{- end }}
 

@@ -20,7 +20,7 @@ pub(in crate::membership) fn lacking_settings(own: &Own, answers: &Answers) -> V
     if !own.has_root_password && others_have(|other| other.has_root_password) {
         obstacles.push(Obstacle::Firm(Objection {
             waiting_for: format!(
-                "a root password at {}: other founders have one, and refuse a cluster without authentication",
+                "a root password at {}: other initial members have one, and refuse a cluster without authentication",
                 label(own)
             ),
             hint: "give all members the same --root-password-file".into(),
@@ -29,7 +29,7 @@ pub(in crate::membership) fn lacking_settings(own: &Own, answers: &Answers) -> V
     if !own.has_backup_folder && others_have(|other| other.has_backup_folder) {
         obstacles.push(Obstacle::Overrulable(Objection {
             waiting_for: format!(
-                "a folder of backups at {}: other founders have one, which may hold a lost cluster",
+                "a folder of backups at {}: other initial members have one, which may hold a lost cluster",
                 label(own)
             ),
             hint: "give all members the same --backup-to and --seed".into(),

@@ -59,7 +59,7 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
         let hint = "scale up to the pods that have volumes; for a new cluster, set SETSTONE_EXPECTED (in the chart: \
                     initialReplicaCount)";
         // A cluster may be running behind the service.
-        return wait(format!("the number of founders: {why}"), Some(hint), true);
+        return wait(format!("the number of initial members: {why}"), Some(hint), true);
     }
     if let Desired::Unknown(reason) = &facts.desired {
         let hint = "if this lasts, check the pod's Role, and that it reaches the API server";
@@ -71,7 +71,7 @@ fn wait_for_condition(answers: &Answers, facts: &Facts) -> Action {
             wait(format!("the addresses behind the headless service: {reason}"), None, true)
         }
         Service::NotUsed | Service::Listed if answers.pods.is_empty() => wait(
-            "permission to found a cluster alone: the volume is empty, and may replace a lost one".into(),
+            "permission to bootstrap a cluster alone: the volume is empty, and may replace a lost one".into(),
             Some("make sure that the volume is new, or that no other volume has the data"),
             false,
         ),
@@ -95,7 +95,7 @@ fn wait_for_peers(disk: &Disk, answers: &Answers, facts: &Facts) -> (String, Opt
     }
     let missing = missing_answers(disk, answers, facts);
     (
-        format!("everyone's answer, to found a cluster: {}", missing.join(", ")),
+        format!("everyone's answer, to bootstrap a cluster: {}", missing.join(", ")),
         scale_hint(disk, answers, facts),
     )
 }

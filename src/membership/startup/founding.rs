@@ -89,7 +89,7 @@ impl Attempt {
             attempt.prepare(name, peer, *before, channels).await.map_err(|reason| format!("{name}: {reason}"))
         });
         if self.others.len() + 1 != self.voters.members.len() {
-            return Err("a founder has no address".into());
+            return Err("an initial member has no address".into());
         }
         let levels = join_all(others).await.into_iter().collect::<Result<Vec<_>, _>>()?;
         // This disk comes last: until the other founders are prepared, it can still take part in another

@@ -75,7 +75,7 @@ impl StartState {
 /// Returns the text of a decision, and the command that helps.
 pub(in crate::membership) fn describe(step: &Step, action: &Action, own: u16) -> (String, Option<String>) {
     if let Step::Initialise(prepared) = step {
-        return (format!("founded cluster {}", prepared.cluster), None);
+        return (format!("bootstrapped cluster {}", prepared.cluster), None);
     }
     match action {
         Action::Refuse { reason } => (format!("refusing the disk: {reason}"), Some(REFUSED.into())),
@@ -99,10 +99,10 @@ pub(in crate::membership) fn describe(step: &Step, action: &Action, own: u16) ->
             ("stopping: the bootstrap that this disk was prepared for was abandoned; restarting".into(), None)
         }
         Action::Bootstrap { coordinator, .. } if *coordinator == own => {
-            ("founding a cluster with all expected members".into(), None)
+            ("bootstrapping a cluster with all expected members".into(), None)
         }
         Action::Bootstrap { coordinator, .. } => {
-            (format!("waiting for ordinal {coordinator}, the lowest, to found the cluster"), None)
+            (format!("waiting for ordinal {coordinator}, the lowest, to bootstrap the cluster"), None)
         }
         Action::Wait { waiting_for, hint, .. } => (format!("waiting for {waiting_for}"), hint.clone()),
     }

@@ -418,18 +418,18 @@ impl Starter {
             Ok((prepared, level)) => {
                 let mut guard = self.prepare_lock.hold().await;
                 if self.local.disk().cluster != prepared.cluster || guard.is_closed() {
-                    tracing::warn!(cluster = %prepared.cluster, "another pod founds a cluster too; trying again");
+                    tracing::warn!(cluster = %prepared.cluster, "another pod bootstraps a cluster too; trying again");
                     self.no_attempt_before = Instant::now() + BOOTSTRAP_RETRY;
                     return;
                 }
                 guard.close();
                 self.takes_part = true;
                 self.local.set_founders_level(level);
-                tracing::info!(cluster = %prepared.cluster, cluster_level = level.0, voters = founders.len(), "founding a cluster");
+                tracing::info!(cluster = %prepared.cluster, cluster_level = level.0, voters = founders.len(), "bootstrapping a cluster");
                 let names: Vec<_> =
                     founders.iter().map(|founder| recovery::pod_name(&founder.name)).collect();
                 self.config.journal.tell(&format!(
-                    "founded cluster {} with {}",
+                    "bootstrapped cluster {} with {}",
                     prepared.cluster,
                     list(&names)
                 ));

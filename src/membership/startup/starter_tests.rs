@@ -227,7 +227,7 @@ async fn a_node_alone_founds_at_once() {
         Starter::create(config(false), Arc::clone(&local) as _, Arc::clone(&local) as _);
     let _running = tokio::spawn(starter.run(CancellationToken::new()));
     let waiting =
-        state.wait_for(|state| state.hint.is_some() && state.text.contains("found a cluster alone"));
+        state.wait_for(|state| state.hint.is_some() && state.text.contains("bootstrap a cluster alone"));
     timeout(Duration::from_secs(10), waiting).await.unwrap().unwrap();
     assert_eq!(local.disk().what, What::Blank);
 

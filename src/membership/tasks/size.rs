@@ -274,7 +274,7 @@ async fn volumes(api: &dyn Kubernetes, set: &StatefulSet, logged: &mut Option<St
     if let Some(reason) = failure.filter(|reason| logged.as_ref() != Some(reason)) {
         tracing::warn!(
             reason,
-            "the volume claims cannot be listed; until they can, this pod founds no cluster"
+            "the volume claims cannot be listed; until they can, this pod does not bootstrap a cluster"
         );
     }
     *logged = failure.cloned();

@@ -22,7 +22,7 @@ impl LocalDisk {
             Ok(bytes) => bytes?,
             Err(error) => {
                 if self.note_unfulfilled(format!("ignored, because it cannot be read: {error}")) {
-                    tracing::warn!(%error, "cannot read the operator's request");
+                    tracing::warn!(%error, "cannot read the request to bootstrap or recover");
                 }
                 return None;
             }
@@ -87,9 +87,9 @@ impl LocalDisk {
     pub(super) fn discard_request(&self, why: &str) {
         self.note_unfulfilled(format!("discarded, because {why}"));
         match self.directory.remove_request() {
-            Ok(()) => tracing::warn!(why, "discarded the operator's request"),
+            Ok(()) => tracing::warn!(why, "discarded the request to bootstrap or recover"),
             Err(error) => {
-                tracing::warn!(%error, why, "ignoring the operator's request; cannot remove it");
+                tracing::warn!(%error, why, "ignoring the request to bootstrap or recover; cannot remove it");
             }
         }
     }

@@ -28,8 +28,10 @@ impl LocalDisk {
 
     /// Returns the founders of the cluster that this process founds.
     pub(in crate::node) fn founders(&self, founding: &Prepared, tuning: &Tuning) -> Result<Founders, Error> {
-        let common =
-            self.founders_level.get().ok_or(Error::Start("the founders' level is not known".into()))?;
+        let common = self
+            .founders_level
+            .get()
+            .ok_or(Error::Start("the level of the initial members is not known".into()))?;
         let level = raft::founding_level(*common, tuning);
         let event = self.founding_event(founding, &format!("the cluster starts at format {level}"));
         let member_ids =

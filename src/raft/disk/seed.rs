@@ -80,7 +80,9 @@ impl Founders {
     fn payloads(self) -> Result<[EntryPayload; 2], SeedError> {
         let Self { members, level, event, member_ids } = self;
         let membership = Membership::new(vec![members.keys().copied().collect()], types::nodes(members))
-            .map_err(|error| SeedError::Content(format!("the founders are no membership: {error}")))?;
+            .map_err(|error| {
+                SeedError::Content(format!("the initial members are no valid membership: {error}"))
+            })?;
         let mut commands = vec![ClusterCommand::RaiseLevel { level, event }];
         // Only the simulator founds a cluster below the floor, as an old release did.
         if level >= FLOOR_LEVEL {

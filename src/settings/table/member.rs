@@ -29,7 +29,7 @@ pub(super) const PLACE: &[Setting] = &[
     Setting::new("memory", "", memory)
         .help("Keep the data only in memory. Same as --engine memory"),
     Setting::new("expected", "N", |d, text| some(&mut d.expected, positive(text)))
-        .help("Number of pods at the first install. It may be raised later, but never lowered. Without it, a pod of Kubernetes founds a cluster only if it can read its StatefulSet")
+        .help("Number of pods at the first install. It may be raised later, but never lowered. Without it, a pod of Kubernetes bootstraps a cluster only if it can read its StatefulSet")
         .not_in_etcd(BY_HAND),
     Setting::new("size-from", "kubernetes|setting|fixed", |d, text| put(&mut d.config.size_from, size_from(text)))
         .help("Source of the desired number of pods: the pod's StatefulSet (kubernetes), the number set by `setstone members resize` (setting), or none (fixed). By default it is kubernetes in a pod of Kubernetes, setting in any other pod, and fixed outside a pod")

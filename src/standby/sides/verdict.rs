@@ -118,7 +118,7 @@ pub(crate) fn check_primary(theirs: &RoleState) -> Result<(), Error> {
 
 fn both_open() -> Error {
     Error::Invalid(
-        "both this cluster and the one at --from accept writes; unless one is meant as a copy, close one of them with \
+        "both this cluster and the one at --from accept writes; unless one is meant as a copy, demote one of them with \
          `setstone standby demote`".into(),
     )
 }

@@ -469,7 +469,7 @@ async fn after_a_failover_only_force_reports_a_promotion_beside_an_open_source()
     following(&[(&west, &east)], west.catches_up(&east)).await;
     let forced = west.alone(Command::FORCE).await.unwrap();
     for command in [Command::PROMOTE, Command::CUT_OVER, Command::STOP_WRITES] {
-        fails(west.run(&east, command), "close one of them").await;
+        fails(west.run(&east, command), "demote one of them").await;
     }
     assert_eq!(west.run(&east, Command::FORCE).await.unwrap(), forced);
     east.link(|link| link.reach = Reach::Refused);
@@ -489,7 +489,7 @@ async fn a_promotion_fails_if_another_command_opens_the_standby_beside_its_sourc
             advance(limits::STANDBY_TAKE_OVER / 2).await;
             west.alone(command).await.unwrap();
         };
-        join(fails(west.run(&east, Command::PROMOTE), "close one of them"), open).await;
+        join(fails(west.run(&east, Command::PROMOTE), "demote one of them"), open).await;
         east.put("k", "").await;
     }
 }

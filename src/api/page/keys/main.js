@@ -37,7 +37,7 @@ function askForLogin(session, undone) {
   if (session !== model.session || model.login) return;
   session.token = null;
   session.reads.abort();
-  const reason = session.user === null ? "This store now needs a login" : "Your login has ended";
+  const reason = session.user === null ? "This store now requires authentication" : "Your login has ended";
   const note = undone ? `${reason}, so ${undone}.` : session.user === null ? "" : `${reason}. Log in again.`;
   model.login = { note, isSending: false };
   model.focus = "user";

@@ -108,7 +108,7 @@ impl Row {
 /// Returns the problem of a member whose status could not be read.
 fn problem_of_failure(name: &str, error: &Error) -> Problem {
     let text = match Reason::of(error) {
-        Reason::NoLeader => "it reaches no leader, and so cannot check a login".into(),
+        Reason::NoLeader => "it reaches no leader, and so cannot check the credentials".into(),
         Reason::Starting => advice::describe(error),
         _ => return Code::NoAnswer.at(name, advice::explain(error)),
     };
@@ -340,7 +340,7 @@ pub(crate) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
         } else {
             format!(
                 "The cluster follows the cluster {}, and clients can only read from it. `setstone standby promote` \
-                 closes that source and opens this cluster.",
+                 demotes that source, and makes this cluster the primary.",
                 output::id(source)
             )
         };

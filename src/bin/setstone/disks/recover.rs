@@ -49,7 +49,7 @@ pub(crate) struct RecoverArguments {
     yes: bool,
 }
 
-/// Let members with empty volumes found a cluster, although an earlier one may have existed
+/// Let members with empty volumes create a cluster, even if an earlier one may have existed
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Members with empty volumes wait while an earlier cluster may have left data:
@@ -105,7 +105,7 @@ pub(crate) fn bootstrap(
 ) -> Result<Exit, Failure> {
     let root = &arguments.directory.path;
     let request = data_dir::bootstrap(root).map_err(Failure::of_directory)?;
-    submit(root, &request, arguments.yes, "this member founds a new cluster", global, out)
+    submit(root, &request, arguments.yes, "this member bootstraps a new cluster", global, out)
 }
 
 fn submit(

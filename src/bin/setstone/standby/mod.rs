@@ -42,13 +42,13 @@ enum Command {
     /// Run the copier, which copies every change of the source into this cluster
     #[command(after_help = "\
 The copier runs until it gets a signal, and tries again after every error. Run one in each region. At the primary, it
-watches the standby until a switchover, and closes its own cluster if `promote --force` has replaced that. With --json,
+watches the standby until a switchover, and demotes its own cluster if `promote --force` has replaced that. With --json,
 each line of its log is an object on standard output.
 
 Example:
   setstone --endpoints west:2379 standby follow --from east:2379")]
     Follow(Source),
-    /// Make this standby the primary, and close the source
+    /// Make this standby the primary, and demote the source
     #[command(after_help = "\
 Without --force or --drill, no write is lost. If the command is killed, run it again.
 
@@ -57,7 +57,7 @@ Examples:
   setstone --endpoints west:2379 standby promote --from east:2379 --force --dry-run
   setstone --endpoints west:2379 standby promote --drill")]
     Promote(Promote),
-    /// Close this cluster after a drill, or because the source is a primary too
+    /// Stop serving keys at this cluster, after a drill or because the source is a primary too
     #[command(after_help = "\
 The cluster then serves no keys. It keeps its data until `setstone standby reload`.
 
@@ -100,16 +100,16 @@ struct Promote {
     #[arg(long, value_name = "LIST", env = "SETSTONE_FROM", required_unless_present_any = ["force", "drill"])]
     from: Option<String>,
     /// If the source is lost, or without --from, give up the writes that this cluster lacks. Fence the source first. Its
-    /// copier closes it when it returns. In a drill, this makes the drill a failover, unless the source accepts writes
+    /// copier demotes it when it returns. In a drill, this makes the drill a failover, unless the source accepts writes
     #[arg(long)]
     force: bool,
-    /// Open this standby for a test, and leave the source alone. The cluster fails /primary, and is no source. Ignores
+    /// Make this standby writable for a test, and leave the source alone. The cluster fails /primary, and is no source. Ignores
     /// --from, and refuses a primary
     #[arg(long, conflicts_with_all = ["force", "ignore_leases"])]
     drill: bool,
     #[command(flatten)]
     consent: Consent,
-    /// Time for which the source may be closed before the promotion is undone
+    /// Time for which the source may stay demoted before the promotion is undone
     #[arg(long, value_name = "TIME", default_value = "1m", value_parser = duration::parse)]
     cut_over_timeout: Duration,
     /// Promote although clients renew leases at a source that cannot be demoted. A lock can then have two holders

@@ -201,7 +201,7 @@ fn only_join(options: &mut Options, files: &Path) -> Result<String, String> {
         ));
     }
     options.existing = true;
-    Ok(format!("{lost}; it joins the other members, and founds no cluster"))
+    Ok(format!("{lost}; it joins the other members, and does not bootstrap a cluster"))
 }
 
 fn names_others(options: &Options) -> bool {
