@@ -181,7 +181,8 @@ fn another_name_is_refused() {
 fn the_notes_name_what_an_upgrade_leaves_unchanged() {
     const LARGER: &str = "{quota: 4Gi, persistence: {size: 16Gi}}";
     for (installed, values, part, is_said) in [
-        ("", "", "podManagementPolicy=Parallel", true),
+        ("", "", "set podManagementPolicy to Parallel", true),
+        ("", "", "CHART --values values.yaml", true),
         ("podManagementPolicy: Parallel", "podManagementPolicy: Parallel", "orphan", false),
         ("podManagementPolicy: Parallel", "", "podManagementPolicy stays Parallel", true),
         ("persistence: {storageClass: fast}", "", r#"keep storageClassName: "fast""#, true),
