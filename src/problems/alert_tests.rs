@@ -72,11 +72,3 @@ fn each_code_above_info_has_one_alert_or_a_reason() {
         );
     }
 }
-
-#[test]
-fn the_manual_lists_each_alert() {
-    let page = include_str!("../../docs/reference/monitoring.md");
-    for (alert, _) in alerts() {
-        assert!(page.contains(&format!("`{alert}`")), "{alert}");
-    }
-}

@@ -96,15 +96,6 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
 }
 
 #[test]
-fn the_manual_has_exactly_one_row_for_each_code() {
-    let page = include_str!("../../docs/errors.md");
-    let section = page.split("\n## ").find(|section| section.starts_with("Problem codes")).unwrap();
-    let rows = section.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
-    let rows: Vec<_> = rows.map(|(code, rest)| (code, rest.split(' ').next().unwrap())).collect();
-    assert_eq!(rows, Code::ALL.iter().map(|code| (code.name(), code.severity().name())).collect::<Vec<_>>());
-}
-
-#[test]
 fn a_member_that_is_cut_off_speaks_only_for_itself() {
     let down = json!({ "locations": [{ "name": "b" }, { "name": "c" }, { "name": "d" }] });
     let led = status(&json!({ "levelHeldBack": "", "survival": down }));

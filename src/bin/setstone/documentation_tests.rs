@@ -1,11 +1,13 @@
-//! Holds the documentation to the code: the references of settings and commands, and the commands in examples.
+//! Holds the documentation to the code: the generated tables, and the commands in examples.
 //!
-//! After a change of a flag or a help text, `UPDATE_DOCS=1 cargo test --bin setstone` writes
-//! `docs/configuration.md` and `docs/reference/commands.md` again.
+//! After a change of a flag, a help text, a problem code, an alert or a limit, `UPDATE_DOCS=1 cargo test --bin setstone`
+//! writes their tables again.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod commands_tests;
+mod limits_tests;
+mod problems_tests;
 
 use std::path::{Path, PathBuf};
 
@@ -24,6 +26,12 @@ fn root() -> &'static Path {
 fn row(cells: &[&str]) -> String {
     let cells: Vec<String> = cells.iter().map(|cell| cell.replace('|', "\\|")).collect();
     format!("| {} |\n", cells.join(" | "))
+}
+
+/// A table with its heading.
+fn table<const N: usize>(heading: [&str; N], rows: &[[&str; N]]) -> String {
+    let rows: String = rows.iter().map(|cells| row(cells)).collect();
+    format!("{}{}|\n{rows}", row(&heading), "|---".repeat(N))
 }
 
 /// Describes where a setting differs from those that are the same everywhere.

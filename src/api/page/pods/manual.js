@@ -47,7 +47,7 @@ async function openManual(path, section) {
 function blocksOf(markdown, path) {
   const line = (/** @type {string} */ tag, /** @type {string} */ text) => make(tag, {}, ...inlinesOf(text.trim(), path));
   const blocks = markdown.match(/^ *```[^]*?^ *```|^.+(?:\n(?! *```).+)*/gm) ?? [];
-  return blocks.map((block) => {
+  return blocks.filter((block) => !block.startsWith("<!--")).map((block) => {
     const lines = block.split("\n");
     const [, marks, title] = /^(#+) (.*)/.exec(block) ?? [];
     if (title) return make(`h${Math.min(6, marks.length + 1)}`, { id: `manual-${anchorOf(title)}` }, ...inlinesOf(title, path));
