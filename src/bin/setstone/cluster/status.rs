@@ -340,7 +340,7 @@ pub(crate) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
         } else {
             format!(
                 "The cluster follows the cluster {}, and clients can only read from it. `setstone standby promote` \
-                 demotes that source, and makes this cluster the primary.",
+                 demotes that source, and takes its place.",
                 output::id(source)
             )
         };
