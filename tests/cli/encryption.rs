@@ -111,6 +111,33 @@ fn an_encrypted_folder_is_listed_without_its_key_and_seeds_a_cluster_with_plain_
     copy.must(&format!("snapshot status {} --compare", plain.path));
 }
 
+#[test]
+fn a_list_marks_what_the_given_keys_cannot_open() {
+    let folder = Folder::new();
+    let [keys, other] = ["keys", "other"].map(|name| key_file(folder.beside(name)));
+    let member = encrypting_member(&folder, &keys);
+    folder.reaches(write(&member, "put color blue"));
+    member.must(&format!("snapshot save {} --backup-key-file {other}", folder.path));
+    let list = |more: &[&str]| run(setstone(&["snapshot", "list", &folder.path]).args(more));
+    for (more, automatic, manual) in [
+        (&["--json"][..], None, None),
+        (&["--json", "--backup-key-file", &keys], Some(true), Some(false)),
+        (&["--json", "--backup-key-file", &other], Some(false), Some(true)),
+    ] {
+        let document = json(&list(more));
+        let rows: Vec<_> =
+            ["backups", "changes"].iter().flat_map(|kind| document[kind].as_array().unwrap()).collect();
+        assert!(rows.len() >= 3, "{document}");
+        for row in rows {
+            let opens = if row["name"].as_str().unwrap().starts_with("manual") { manual } else { automatic };
+            assert_eq!((row["form"].as_str(), row["opens"].as_bool()), (Some("encrypted"), opens), "{row}");
+        }
+    }
+    let listed = list(&["--backup-key-file", &keys]);
+    assert!(code(&listed) == 0 && stderr(&listed).contains("lacks its key"), "{listed:?}");
+    assert_eq!(stdout(&listed).matches("locked").count(), 1, "{listed:?}");
+}
+
 /// Objects of a folder with their contents. The store refuses to send those without one.
 const OBJECTS: [(&str, Option<&str>); 7] = [
     ("setstone-000000000000000a-20260131T060000Z-r1-m0.snapshot", Some("plain")),

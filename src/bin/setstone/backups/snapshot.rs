@@ -119,6 +119,8 @@ enum Command {
         /// A directory, s3://BUCKET/FOLDER, gs://BUCKET/FOLDER or az://CONTAINER/FOLDER
         #[arg(value_name = "WHERE")]
         folder: Place,
+        #[command(flatten)]
+        keys: KeyOption,
     },
     /// Give up one of several histories in a folder, so that restores take another one. Nothing is removed
     Abandon {
@@ -165,7 +167,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             let out = messages_beside(&place, out, &mut messages)?;
             export(&moment.fetch(&places, &folder).await?, &places, &place, global, out).await
         }
-        Command::List { folder } => list::list(&folder, global, out).await,
+        Command::List { folder, keys } => list::list(keys.places(), &folder, global, out).await,
         Command::Abandon { folder, history } => list::abandon(&folder, history, global, out).await,
         Command::Restore(arguments) => Box::pin(restore::run(&arguments, global, out)).await,
     }

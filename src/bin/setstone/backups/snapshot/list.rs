@@ -39,8 +39,13 @@ pub(super) async fn abandon(
     Ok(Exit::Ok)
 }
 
-pub(super) async fn list(folder: &Place, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let (folder, now) = (Folder { places: Places::real(), place: folder.clone() }, SystemClock.unix_millis());
+pub(super) async fn list(
+    places: Places,
+    folder: &Place,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
+    let (folder, now) = (Folder { places, place: folder.clone() }, SystemClock.unix_millis());
     let working = Working::on("listing the folder");
     let mut catalog = folder.catalog().await?;
     let (reachable, refusal) = folder.decide(&mut catalog, |catalog| folder::reachable(catalog, now)).await?;
@@ -49,6 +54,9 @@ pub(super) async fn list(folder: &Place, global: &Global, out: &mut dyn Write) -
     print_list(&catalog, &forms, &reachable, global.json, out)?;
     if let Some(error) = forms.error {
         eprintln!("Warning: it is unknown whether some uploads are encrypted: {error}");
+    }
+    if let Some(error) = forms.refusal {
+        eprintln!("Warning: the given keys cannot open the uploads that are locked, such as {error}");
     }
     if let Some(why) = refusal {
         eprintln!("Warning: the newest state of the folder cannot be restored: {why}");
@@ -84,6 +92,7 @@ fn print_list(
                     "size": found.bytes,
                     "revision": revision,
                     "form": forms.of(&found.name).name(),
+                    "opens": forms.of(&found.name).opens(),
                 })
             })
             .collect();
@@ -111,7 +120,7 @@ fn print_list(
             time(millis),
             output::bytes(i64::try_from(found.bytes).unwrap_or(i64::MAX)),
             revision.map_or_default(|revision| revision.to_string()),
-            forms.of(&found.name).name().into(),
+            forms.of(&found.name).label().into(),
         ]);
     }
     output::right_align(&mut table, &[2, 3]);
@@ -142,6 +151,7 @@ fn changes_json(Changes { first, last, form }: &Changes) -> serde_json::Value {
         "from": folder::names::time(first.millis),
         "to": folder::names::time(last.millis),
         "form": form.name(),
+        "opens": form.opens(),
     })
 }
 
@@ -155,7 +165,7 @@ fn print_changes(mut changes: Vec<Changes>, out: &mut dyn Write) -> std::io::Res
     for parts in changes.chunk_by(|one, next| one.form == next.form) {
         let Some(Changes { first, form, .. }) = parts.first() else { continue };
         let newest = parts.iter().map(|part| part.last.millis).max().unwrap_or_default();
-        table.add_row([form.name().into(), parts.len().to_string(), time(first.millis), time(newest)]);
+        table.add_row([form.label().into(), parts.len().to_string(), time(first.millis), time(newest)]);
     }
     output::right_align(&mut table, &[1]);
     writeln!(out)?;
@@ -183,8 +193,8 @@ mod tests {
         print_list(&list, &Forms::default(), &[], true, &mut out).unwrap();
         let document: serde_json::Value = serde_json::from_slice(&out).unwrap();
         let expected = json!({ "backups": [
-            { "name": made, "time": "2026-01-31T06:00:00Z", "size": 2_048, "revision": 4_711, "form": "unknown" },
-            { "name": "by-hand.db", "time": "2026-01-31T06:00:01Z", "size": 2_048, "revision": null, "form": "unknown" },
+            { "name": made, "time": "2026-01-31T06:00:00Z", "size": 2_048, "revision": 4_711, "form": "unknown", "opens": null },
+            { "name": "by-hand.db", "time": "2026-01-31T06:00:01Z", "size": 2_048, "revision": null, "form": "unknown", "opens": null },
         ], "changes": [], "reachable": [] });
         assert_eq!(document, expected);
         let mut out = Vec::new();
