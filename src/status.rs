@@ -91,6 +91,10 @@ parts! {
         pub raised_alarms: Vec<RaisedAlarm>,
         /// With `folder_note`, these are the `backup_failures`.
         pub failing_uploads: FailingUploads,
+        /// The full backups, by the `own_backups` of all members that answer. `None` without automatic backups.
+        pub backups: Option<BackupTimes>,
+        /// The same by this member's last look into the folder, which it takes only when it has the turn.
+        pub own_backups: Option<BackupTimes>,
         /// Why this member could not remove old backups, if it has made the newest one.
         pub backup_removal_error: Option<String>,
         /// The public keys to which this member encrypts its uploads, each cut to 62 characters. Empty until it has
@@ -215,6 +219,22 @@ parts! {
         /// Whether a CORRUPT alarm stops only that member.
         pub quarantine: bool,
         pub text: String,
+    }
+
+    /// The last automatic full backup, and the next one. Times are seconds since 1970.
+    #[derive(Copy, Eq)]
+    pub struct BackupTimes {
+        /// `None` if none is known.
+        pub last: Option<LastBackup>,
+        /// It is in the past while the attempt runs, and `None` while no member can make a backup.
+        pub next_try: Option<u64>,
+    }
+
+    /// The greater one is the newer one.
+    #[derive(Copy, Eq, PartialOrd, Ord)]
+    pub struct LastBackup {
+        pub revision: i64,
+        pub time: u64,
     }
 
     /// What fails about automatic backups.
@@ -476,6 +496,18 @@ impl MemberStatus {
     /// Returns the member with this node id.
     pub fn member(&self, id: &str) -> Option<&ListedMember> {
         self.members.iter().find(|member| member.id == id)
+    }
+}
+
+impl BackupTimes {
+    /// Adds what other members know. The next try of a member that has missed the last backup does not count: that
+    /// member will only find it.
+    #[must_use]
+    pub fn joined(self, others: &[Self]) -> Self {
+        let all = || others.iter().chain([&self]);
+        let last = all().filter_map(|times| times.last).max();
+        let next_try = all().filter(|times| times.last == last).filter_map(|times| times.next_try).min();
+        Self { last, next_try }
     }
 }
 

@@ -107,6 +107,10 @@ backup:
   # Retention: by the number of full backups, and by age, such as 7d.
   keep: null
   keepFor: ""
+  # Numbers of days, weeks and months for which one full backup stays as well (docs/backup.md).
+  keepDaily: null
+  keepWeekly: null
+  keepMonthly: null
   # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). To change the keys,
   # put them into a Secret with another name, which starts a rollout.
   keySecret: ""

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::backups::folder::Wanted;
+use crate::backups::folder::{Calendar, Wanted};
 
 /// What the members do in the folder of backups, beside making one now and then.
 #[derive(Clone, Copy, Debug, Default)]
@@ -13,6 +13,8 @@ pub struct Keeping {
     pub compresses: bool,
     /// Time that stays reachable.
     pub keep_for: Option<Duration>,
+    /// The days, weeks and months for which one full backup stays.
+    pub calendar: Calendar,
     /// A time to keep that cannot be meant, and the shortest one that could. No upload is removed then.
     pub too_short: Option<(Duration, Duration)>,
 }

@@ -17,6 +17,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use prost::Message as _;
 
+use crate::backups::folder::Calendar;
 use crate::backups::folder::names::{Part, PieceName};
 use crate::backups::folder::piece::{self, Encoder, Piece};
 use crate::backups::folder::retention::{self, Retention};
@@ -38,7 +39,12 @@ const FOLDER: &str = "/folder";
 /// The time of day: 2026-02-01T00:00:00Z, shortly after the times in the corpus.
 const NOW: u64 = 1_769_904_000_000;
 /// The rule that removes the most.
-const RETENTION: Retention = Retention { count: 1, age: None, every: Duration::from_mins(1) };
+const RETENTION: Retention = Retention {
+    count: 1,
+    age: None,
+    every: Duration::from_mins(1),
+    calendar: Calendar { days: 1, weeks: 0, months: 1 },
+};
 
 /// Runs blocking jobs in place, so that a run needs no thread.
 #[derive(Debug)]
@@ -110,11 +116,15 @@ fn check_decisions(catalog: &Catalog, wanted: Wanted) {
     let Some(own) = catalog.parts.last().map(Part::branch) else { return };
     assert!(audit(catalog, own, Expected::default()).is_ok(), "the audit asks for more than all parts");
     assert!(retention::old_notes(catalog, own).is_ok(), "retention asks for more than all parts");
-    let parts = retention::old_parts(catalog, own).unwrap_or_default();
+    let made = catalog.backups.iter().rfind(|name| name.cluster == own.cluster);
+    let old = made.and_then(|made| retention::old_backups(catalog, own, made, RETENTION).ok().flatten());
+    let retention::OldBackups { expired, long_term } = old.unwrap_or_default();
+    let parts = retention::old_parts(catalog, own, &long_term).unwrap_or_default();
     assert!(parts.iter().all(|part| part.chain.cluster == own.cluster), "{own} removes {parts:?}");
-    let Some(made) = catalog.backups.iter().rfind(|name| name.cluster == own.cluster) else { return };
-    let old = retention::old_backups(catalog, own, made, RETENTION).ok().flatten().unwrap_or_default();
-    assert!(old.iter().all(|name| name != made && name.cluster == own.cluster), "{own} removes {old:?}");
+    assert!(
+        expired.iter().all(|name| Some(name) != made && name.cluster == own.cluster),
+        "{own} removes {expired:?}"
+    );
 }
 
 /// Checks that a restore has the wanted revision, and that its changes are in order up to it.

@@ -7,6 +7,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
 
 use super::Registrar;
+use crate::status::BackupTimes;
 
 /// What a total loss would cost.
 #[derive(Clone, Debug)]
@@ -23,6 +24,8 @@ pub(crate) struct ChangeMetrics {
     pub(crate) removal_error: Arc<Mutex<Option<String>>>,
     /// Why this member uploads nothing, if it has no key file and its folder is encrypted. The status shows it.
     pub(crate) missing_key: Arc<Mutex<Option<String>>>,
+    /// What this member knows of the full backups; `None` if it makes none. The status shows it.
+    pub(crate) times: Arc<Mutex<Option<BackupTimes>>>,
 }
 
 impl ChangeMetrics {
@@ -43,6 +46,7 @@ impl ChangeMetrics {
             ),
             removal_error: Arc::default(),
             missing_key: Arc::default(),
+            times: Arc::default(),
         }
     }
 }

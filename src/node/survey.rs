@@ -155,6 +155,10 @@ fn next(
         backup_keys: with_keys
             .map(|status| (status.name.clone(), status.backup_keys.clone().unwrap_or_default()))
             .collect(),
+        backups: statuses
+            .values()
+            .filter_map(|status| Some((status.name.clone(), status.own_backups?)))
+            .collect(),
         key_holders: ids.iter().copied().filter(holds_key).collect(),
         locations: ids.iter().map(|id| locate(id.ordinal())).collect(),
         self_preferred: ids.iter().copied().filter(prefers_itself).collect(),

@@ -142,6 +142,17 @@ fn an_age_of_backups_replaces_the_default_of_their_number() {
 }
 
 #[test]
+fn long_term_backups_are_kept_beside_the_others() {
+    let periods = [("backup-keep-daily", "7"), ("backup-keep-weekly", "4"), ("backup-keep-monthly", "12")];
+    let config = with(&[&[("backup-to", "b")], &periods[..]].concat()).unwrap().config;
+    let calendar = config.internal.keeping.calendar;
+    assert_eq!([calendar.days, calendar.weeks, calendar.months], [7, 4, 12]);
+    assert_eq!(config.tuning.maintenance.backups.unwrap().keep, 14);
+    assert_eq!(with(&periods).unwrap().warnings.len(), 3, "they need a folder");
+    assert!(with(&[("backup-to", "b"), ("backup-keep-daily", "7d")]).is_err());
+}
+
+#[test]
 fn an_age_of_backups_that_cannot_be_meant_is_a_mistake() {
     for (every, age, is_mistake) in [
         ("6h", "30", true),

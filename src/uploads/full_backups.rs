@@ -19,18 +19,21 @@ use crate::backups::folder::retention::{Retention, old_backups, old_notes, old_p
 use crate::backups::folder::{Catalog, Folder, History, Lineage};
 use crate::backups::place::name::Name;
 use crate::backups::place::{Place, PlaceError, Remedy, Sum};
-use crate::config::Backups;
+use crate::config::{Backups, Keeping};
 use crate::error::Error;
 use crate::identity::Ordinal;
 use crate::limits;
 use crate::metrics::Metrics;
 use crate::mvcc::conditions::Uploads;
 use crate::raft::backup::Backup;
+use crate::status::LastBackup;
 use crate::supervisor::{Duty, Task};
 
 /// Maximum time for which a backup waits until a new leader has begun its timeline. A leader without the
 /// settings of backups never does.
 const TIMELINE_PATIENCE: Duration = Duration::from_secs(10);
+/// Maximum pause after the folder has failed during an upload, so that its recovery is noticed within a minute.
+const FOLDER_PAUSE_MAX: Duration = Duration::from_secs(45);
 
 /// The member that makes backups.
 trait Member: Send + Sync {
@@ -141,6 +144,17 @@ enum Failure {
     Late(Duration),
 }
 
+impl Failure {
+    /// Returns up to what the pause after this failure grows; `None` if the next attempt costs little.
+    fn longest_pause(&self) -> Option<Duration> {
+        match self {
+            Self::NoFolder(_) | Self::Unverified(_) => None,
+            Self::Place(_) => Some(FOLDER_PAUSE_MAX),
+            Self::Store(_) | Self::Differs(_) | Self::Late(_) => Some(Duration::MAX),
+        }
+    }
+}
+
 /// Makes backups until consensus ends.
 pub(super) async fn run(member: Uploading, settings: Backups) {
     member.core.floor_reached().await;
@@ -208,6 +222,7 @@ impl<M: Member> Keeper<M> {
         loop {
             let pause = self.step().await.min(limits::BACKUP_REST_MAX);
             self.duty.rests(pause);
+            self.show_next_try(pause);
             // The condition is a problem already, so the row only shows it.
             if let Some(reason) = self.member.known_failure() {
                 self.duty.failed(&reason);
@@ -219,6 +234,26 @@ impl<M: Member> Keeper<M> {
                 () = self.member.wait_for_need(self.schedule.revision()), if pause > limits::BACKUP_RETRY => {}
             }
         }
+    }
+
+    /// Puts the newest backup into the metrics and the status.
+    fn show_newest(&self, name: Name, bytes: u64) {
+        self.metrics.backup_time.set(name.seconds as i64);
+        self.metrics.backup_bytes.set(bytes as i64);
+        let last = LastBackup { revision: name.revision, time: name.seconds };
+        self.metrics.changes.times.lock().get_or_insert_default().last = Some(last);
+    }
+
+    /// Puts the time of the next attempt into the status. `pause` is the time until the next step.
+    fn show_next_try(&self, pause: Duration) {
+        let has_keys = !self.lacks_key() && self.folder.places.key_error().is_none();
+        let next_try = self.member.rank().filter(|_| has_keys).map(|rank| {
+            // The first member tries when the backup is due. Only after that does this member's turn matter.
+            let wait = self.until_turn(if self.schedule.is_due(Instant::now()) { rank } else { 0 });
+            let wait = if wait.is_zero() { pause } else { wait };
+            self.world.clock.unix_millis().saturating_add(wait.as_millis() as u64).div_ceil(1_000)
+        });
+        self.metrics.changes.times.lock().get_or_insert_default().next_try = next_try;
     }
 
     /// Gives the next step of a backup its time.
@@ -256,9 +291,10 @@ impl<M: Member> Keeper<M> {
                 if self.lacks_key() {
                     return limits::BACKUP_LOOK_INTERVAL;
                 }
-                let waits =
-                    !(self.is_urgent() || matches!(failure, Failure::NoFolder(_) | Failure::Unverified(_)));
-                let pause = if waits { self.schedule.postpone(Instant::now()) } else { soon };
+                let pause = match failure.longest_pause().filter(|_| !self.is_urgent()) {
+                    Some(longest) => self.schedule.postpone(Instant::now(), longest),
+                    None => soon,
+                };
                 self.report(&failure, pause).await;
                 return soon;
             }
@@ -351,8 +387,7 @@ impl<M: Member> Keeper<M> {
         *self.metrics.changes.removal_error.lock() = None;
         let has_timeline = self.member.id().0.timeline != 0;
         self.unbased.end_if(|chain| chain.precedes(&name) || has_timeline && chain.revision <= name.revision);
-        self.metrics.backup_time.set(name.seconds as i64);
-        self.metrics.backup_bytes.set(bytes as i64);
+        self.show_newest(name, bytes);
         tracing::info!(%place, bytes, revision = name.revision, "a backup was made and verified");
         self.member.report(None).await;
         Ok(Some(written))
@@ -363,7 +398,8 @@ impl<M: Member> Keeper<M> {
         let (folder, own) = (&self.folder, self.member.id().0);
         // A backup out of turn displaces none.
         let count = self.settings.keep.saturating_add(usize::from(made.is_out_of_turn));
-        let retention = Retention { count, age: self.world.keeping.keep_for, every: self.settings.every };
+        let Keeping { keep_for: age, calendar, .. } = self.world.keeping;
+        let retention = Retention { count, age, every: self.settings.every, calendar };
         let mut catalog = folder.catalog().await?;
         // A standby takes over a folder once that has its first backup.
         self.member.introduce(&mut catalog).await?;
@@ -380,7 +416,7 @@ impl<M: Member> Keeper<M> {
             return Ok(());
         };
         let mut result = Ok(());
-        for old in backups {
+        for old in backups.expired {
             self.note_progress();
             let place = folder.at(&old);
             match folder.places.remove(&place).await {
@@ -394,7 +430,8 @@ impl<M: Member> Keeper<M> {
         }
         let notes = folder.decide(&mut catalog, |catalog| old_notes(catalog, own)).await?;
         // This takes minutes in an object store, which a chain without a backup must not wait.
-        let parts = folder.decide(&mut catalog, |catalog| old_parts(catalog, own)).await?;
+        let parts =
+            folder.decide(&mut catalog, |catalog| old_parts(catalog, own, &backups.long_term)).await?;
         for old in parts.into_iter().take_while(|_| self.unbased.get().is_none()) {
             self.note_progress();
             folder.places.remove_folder(&folder.at(&old)).await?;
@@ -429,8 +466,9 @@ impl<M: Member> Keeper<M> {
         self.schedule.saw(newest, Instant::now(), self.world.clock.unix_millis());
         if let Some(name) = newest {
             let file = catalog.files.iter().find(|file| file.name == name.to_string());
-            self.metrics.backup_time.set(name.seconds as i64);
-            self.metrics.backup_bytes.set(file.map_or(0, |file| file.bytes as i64));
+            self.show_newest(name, file.map_or(0, |file| file.bytes));
+        } else {
+            self.metrics.changes.times.lock().get_or_insert_default().last = None;
         }
         Ok(catalog)
     }

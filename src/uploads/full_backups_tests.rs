@@ -202,6 +202,16 @@ async fn backups_go_by_age_and_take_their_changes_along() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_last_backups_of_days_stay_beside_the_newest_ones() {
+    let world = World::new();
+    let mut keeper = world.keeper(0, 2);
+    keeper.world.keeping.calendar.days = 1;
+    // The first backup is made at 06:00.
+    let _ = timeout(Duration::from_hours(55), keeper.run()).await;
+    assert_eq!(world.made(), [(36, 0), (48, 0), (54, 0)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn two_that_believe_it_is_their_turn_do_no_harm() {
     let world = World::new();
     *world.ranks.lock() = [Some(0); 3];

@@ -1,6 +1,6 @@
 //! What full backups and the uploads of changes share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -127,6 +127,8 @@ pub(super) struct Progress {
     pub(super) is_stopping: AtomicBool,
     /// The newest backups at the last look, if they were plain.
     pub(super) plain_backups: Mutex<Vec<Name>>,
+    /// When this process has last recorded a failure of each kind.
+    recorded: Mutex<BTreeMap<Uploads, Instant>>,
 }
 
 /// Returns whether a failure has not ended that this member has reported, or one that has left.
@@ -359,12 +361,15 @@ impl Uploading {
         let (known, reported) = (self.failure(uploads).map(|(known, _)| known), self.now());
         let since = known.as_ref().filter(|known| known.after == after).map_or(reported, |known| known.since);
         let (member, reason) = (ClusterEvent::cut(&self.core.own_name()), ClusterEvent::cut(reason));
-        let failing = Failing { member, since, reported, after, reason };
-        let step = failures::step(known.as_ref(), &failing);
-        if step != Step::Skip {
-            self.writes
-                .change_condition(ConditionChange::Fails(uploads, failing), step == Step::Announce)
-                .await;
+        let mut failing = Failing { member, since, reported, after, reason };
+        let silence = self.progress.recorded.lock().get(&uploads).map_or(Duration::MAX, Instant::elapsed);
+        let step = failures::step(known.as_ref(), &failing, silence);
+        match step {
+            Step::Skip => return,
+            Step::Reword => failing.reported = known.map_or(reported, |known| known.reported),
+            Step::Record | Step::Announce => {}
         }
+        self.progress.recorded.lock().insert(uploads, Instant::now());
+        self.writes.change_condition(ConditionChange::Fails(uploads, failing), step == Step::Announce).await;
     }
 }

@@ -11,10 +11,18 @@ use crate::backups::place::{PlaceError, Remedy};
 use crate::limits;
 use crate::raft::fitness::Cause;
 
-/// Returns the backups with the latest time. Two members may make one in the same second.
+/// Returns the backups with the latest time. Two members may make one in the same second. If their cluster has one with a
+/// higher revision, that counts too: a long-term backup may be dated months ahead.
 fn newest(catalog: &Catalog) -> Vec<Name> {
     let latest = catalog.backups.iter().map(|name| name.seconds).max();
-    catalog.backups.iter().filter(|name| Some(name.seconds) == latest).copied().collect()
+    let mut names: Vec<Name> =
+        catalog.backups.iter().filter(|name| Some(name.seconds) == latest).copied().collect();
+    let follows = |name: &&Name| {
+        names.iter().all(|dated| dated.cluster == name.cluster && dated.revision < name.revision)
+    };
+    let highest = catalog.backups.iter().filter(follows).max_by_key(|name| name.revision);
+    names.extend(highest);
+    names
 }
 
 impl Uploading {
@@ -118,5 +126,22 @@ impl Uploading {
                 self.warn("this member has handed over the lead, because it has no key for the backups");
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::ClusterId;
+
+    #[test]
+    fn a_backup_that_is_dated_ahead_hides_no_later_one() {
+        let name =
+            |cluster, seconds, revision| Name { cluster: ClusterId(cluster), seconds, revision, member: 0 };
+        let mut catalog = Catalog::default();
+        catalog.backups = vec![name(2, 1, 90), name(1, 10, 5), name(1, 20, 7), name(1, 30, 8)];
+        assert_eq!(newest(&catalog), [name(1, 30, 8)]);
+        catalog.backups.push(name(1, 900, 6));
+        assert_eq!(newest(&catalog), [name(1, 900, 6), name(1, 30, 8)]);
     }
 }

@@ -75,9 +75,9 @@ impl Schedule {
     }
 
     /// Gives this member no turn for a while after a failure, and returns for how long. Most failures pass soon, but each
-    /// attempt may read the whole store, so the pause doubles.
-    pub(super) fn postpone(&mut self, now: Instant) -> Duration {
-        self.pause = (2 * self.pause).max(limits::BACKUP_RETRY).min(patience(self.every));
+    /// attempt may read the whole store, so the pause doubles, up to `longest`.
+    pub(super) fn postpone(&mut self, now: Instant, longest: Duration) -> Duration {
+        self.pause = (2 * self.pause).max(limits::BACKUP_RETRY).min(patience(self.every)).min(longest);
         self.earliest = now + self.pause;
         self.pause
     }
@@ -190,15 +190,15 @@ mod tests {
     fn the_pause_after_a_failure_doubles_until_any_member_makes_a_backup() {
         let now = Instant::now();
         let mut schedule = Schedule::new(EVERY, now);
-        let pauses = [(); 9].map(|()| schedule.postpone(now).as_secs());
+        let pauses = [(); 9].map(|()| schedule.postpone(now, Duration::MAX).as_secs());
         assert_eq!(pauses, [15, 30, 60, 120, 240, 480, 960, 1_800, 1_800]);
         assert_eq!(schedule.until_turn(0, now), BACKUP_PATIENCE_MAX);
         schedule.made(name(1), now);
-        assert_eq!(schedule.postpone(now), limits::BACKUP_RETRY);
+        assert_eq!(schedule.postpone(now, Duration::MAX), limits::BACKUP_RETRY);
         schedule.saw(Some(name(2)), now, 2 * HOUR * 1_000);
-        assert_eq!(schedule.postpone(now), limits::BACKUP_RETRY);
+        assert_eq!(schedule.postpone(now, Duration::MAX), limits::BACKUP_RETRY);
         let mut frequent = Schedule::new(limits::BACKUP_INTERVAL_MIN, now);
-        assert_eq!(frequent.postpone(now), limits::BACKUP_PATIENCE_MIN);
+        assert_eq!(frequent.postpone(now, Duration::MAX), limits::BACKUP_PATIENCE_MIN);
     }
 
     #[test]

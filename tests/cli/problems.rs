@@ -37,6 +37,9 @@ fn a_problem_shows_on_both_ports_in_the_gauge_and_for_the_page_until_it_ends() {
             code(&plain) == 0 && stdout(&plain).starts_with("warning backups_fail (setstone-0)"),
             "{plain:?}"
         );
+        until("the time of the next try", || {
+            stdout(&output(&[&["status"], &port[..]].concat())).contains("next try 2").then_some(())
+        });
     }
     for (codes, exit) in [("backup_unusable,backups_fail", 0), ("backup_unusable", 1)] {
         assert_eq!(check(&["--admin", &member.admin, "--accept", codes]).0, exit);

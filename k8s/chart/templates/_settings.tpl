@@ -91,6 +91,15 @@ SETSTONE_BACKUP_KEEP: {{ int . | quote }}
 {{- with $backup.keepFor }}
 SETSTONE_BACKUP_KEEP_FOR: {{ . | quote }}
 {{- end }}
+{{- with $backup.keepDaily }}
+SETSTONE_BACKUP_KEEP_DAILY: {{ int . | quote }}
+{{- end }}
+{{- with $backup.keepWeekly }}
+SETSTONE_BACKUP_KEEP_WEEKLY: {{ int . | quote }}
+{{- end }}
+{{- with $backup.keepMonthly }}
+SETSTONE_BACKUP_KEEP_MONTHLY: {{ int . | quote }}
+{{- end }}
 {{- if include "setstone.hasUsers" . }}
 SETSTONE_ROOT_PASSWORD_FILE: /auth/root-password
 {{- end }}

@@ -61,7 +61,7 @@
     "auditLog.to" (dict "auditLog.prefixes" list))
   (list (or $set.backup $mayHaveVariables (contains "SETSTONE_BACKUP_TO" $variables))
     "backup.to" (dict "backup.every" "" "backup.changes" false "backup.keep" nil "backup.keepFor" "" "backup.check.schedule" ""
-    "backup.compression" "" "backup.keySecret" ""))
+    "backup.keepDaily" nil "backup.keepWeekly" nil "backup.keepMonthly" nil "backup.compression" "" "backup.keySecret" ""))
   (list $set.check "backup.check.schedule" (dict "backup.check.maxAge" ""))
   (list (or $set.seed $mayHaveVariables (contains `"SETSTONE_SEED"` $variables))
     "seed" (dict "seedMayBeEmpty" false "seedAt" "" "seedCluster" "" "seedRevision" "" "seedKeySecret" ""))

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::identity::{Member, Membership, NodeId, Ordinal};
-use crate::status::{Link, LocatedMember, Location, QuorumRisk, Survival};
+use crate::status::{BackupTimes, Link, LocatedMember, Location, QuorumRisk, Survival};
 
 /// What a member has learned by asking all members.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,6 +19,8 @@ pub(crate) struct Survey {
     pub(crate) backup_keys: BTreeMap<String, Vec<String>>,
     /// Members that have read their key file for backups.
     pub(crate) key_holders: BTreeSet<NodeId>,
+    /// What each member that answers knows of the full backups, by its name.
+    pub(crate) backups: BTreeMap<String, BackupTimes>,
     /// The peers that this member has asked.
     pub(crate) links: Vec<Link>,
     /// Pairs of a member and a running peer that it cannot reach, by the views of all members that have answered.

@@ -145,11 +145,14 @@ impl Health {
             self.gate.alarms().into_iter().map(|alarm| raised(self.as_raised(alarm))).collect();
         let failures = conditions.failures.iter().map(|(uploads, failing)| failing.text(*uploads));
         let backup_keys = self.places.key_names();
+        let own_backups = *self.disk.metrics.changes.times.lock();
         MemberStatus {
             alarms: raised_alarms.iter().map(|alarm| alarm.text.clone()).collect(),
             raised_alarms,
             backup_failures: failures.chain(folder_note.clone()).collect(),
             failing_uploads: failing_uploads(&conditions),
+            backups: own_backups.map(|own| own.joined(&self.backups_of_peers())),
+            own_backups,
             backup_removal_error: self.disk.metrics.changes.removal_error.lock().clone(),
             backup_keys_lacked_by: self.members_without(&self.places.key_names_in_file()),
             backup_keys,
@@ -192,6 +195,12 @@ impl Health {
     fn lagging_voters(&self, members: &[MemberInfo]) -> Vec<String> {
         let name = |id: &str| members.iter().find(|member| member.id.to_string() == id).map(name_of);
         self.lags.lock().stuck().filter_map(name).collect()
+    }
+
+    /// Returns what the other members know of the full backups.
+    fn backups_of_peers(&self) -> Vec<status::BackupTimes> {
+        let survey = self.survey.borrow();
+        survey.backups.iter().filter(|(name, _)| **name != self.name).map(|(_, times)| *times).collect()
     }
 
     /// Returns the names of the peers that cannot decrypt what is encrypted to these keys.

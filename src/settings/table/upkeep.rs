@@ -98,6 +98,15 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("backup-keep", "N", |d, text| of_backups(d, "backup-keep", number(text), |backups| &mut backups.keep))
         .help("With --backup-to: number of backups to keep; extra ones, as after a restore, do not count. Older ones of this cluster are removed")
         .by_default("14"),
+    Setting::new("backup-keep-daily", "N", |d, text| needs(d, "backup-keep-daily", "backup-to", number(text), |config| &mut config.internal.keeping.calendar.days))
+        .help("With --backup-to: also keep the last full backup, without its changes, of each of the newest N days (UTC) that have one")
+        .by_default("0"),
+    Setting::new("backup-keep-weekly", "N", |d, text| needs(d, "backup-keep-weekly", "backup-to", number(text), |config| &mut config.internal.keeping.calendar.weeks))
+        .help("With --backup-to: also keep the last full backup, without its changes, of each of the newest N weeks (Monday to Sunday) that have one")
+        .by_default("0"),
+    Setting::new("backup-keep-monthly", "N", |d, text| needs(d, "backup-keep-monthly", "backup-to", number(text), |config| &mut config.internal.keeping.calendar.months))
+        .help("With --backup-to: also keep the last full backup, without its changes, of each of the newest N months that have one")
+        .by_default("0"),
     Setting::new("seed", "WHERE", |d, text| some(&mut d.config.seed, text.parse()))
         .help("Backup that a new cluster starts from, or a folder with backups: a path, https://…, s3://…, gs://… or az://…, the same on all members. On an existing cluster, it has no effect"),
     Setting::new("seed-key-file", "FILE", |d, text| needs(d, "seed-key-file", "seed", path(text).map(Some), |config| &mut config.internal.seed_key_file))

@@ -170,6 +170,40 @@ async fn the_first_pause_after_a_failed_backup_is_short_and_the_next_one_longer(
 }
 
 #[apply(story!)]
+#[ignore = "slow"]
+async fn a_folder_that_takes_backups_again_is_noticed_within_a_minute() {
+    let folder = Folder::new();
+    (0..5).for_each(|_| folder.on_store(".snapshot", Mishap::Dropped));
+    let cluster = folder.start(1, full_backups_only).await;
+    within(20 * limits::BACKUP_RETRY, "five failures", async || folder.has_had_mishaps().then_some(())).await;
+    advance(BACKUP).await;
+    let times = cluster.status(0).backups.unwrap();
+    let next_try = times.next_try.unwrap();
+    assert!(times.last.is_none() && (30..60).contains(&(next_try - now() / 1_000)), "{times:?}");
+    is_calm(&cluster, Duration::from_mins(1)).await;
+    assert!(cluster.status(0).backups.unwrap().last.unwrap().time.abs_diff(next_try) <= 1);
+}
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn every_member_tells_the_last_backup_and_the_next_try() {
+    let (folder, every) = (Folder::new(), 8 * limits::BACKUP_RETRY);
+    let cluster = folder.found(3, |config| settings(config).every = every).await;
+    let revision = put(&cluster, "a", "1").await;
+    let is_made = async || {
+        let names = folder.direct.catalog().await.unwrap().backups;
+        names.into_iter().find(|name| name.revision == revision)
+    };
+    let made = within(every + limits::BACKUP_RETRY, "the next backup", is_made).await;
+    advance(limits::SURVEY_INTERVAL + SECOND).await;
+    for member in 0..3 {
+        let times = cluster.status(member).backups.unwrap();
+        assert_eq!(times.last.map(|last| (last.revision, last.time)), Some((revision, made.seconds)));
+        assert!(times.next_try.unwrap().abs_diff(made.seconds + every.as_secs()) <= 1, "{times:?}");
+    }
+}
+
+#[apply(story!)]
 async fn a_failure_ends_when_backups_are_switched_off() {
     let folder = Folder::new();
     folder.set_away(true);

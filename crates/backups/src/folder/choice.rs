@@ -114,7 +114,11 @@ fn by_revision(histories: &[History<'_>], revision: i64) -> Result<RestorePath, 
                 return Ok(path);
             }
             let absent = || format!("it does not have revision {revision}. {}", path.last_reachable());
-            refusal.get_or_insert_with(|| path.missing().unwrap_or_else(absent));
+            // Retention leaves long-term backups without their changes, and removes whole parts.
+            let is_bare = path.pieces.is_empty()
+                && path.after_gap.is_some_and(|next| next.number == next.part.number)
+                && history.newest_backup() != Some(backup.name);
+            refusal.get_or_insert_with(|| path.missing().filter(|_| !is_bare).unwrap_or_else(absent));
         }
     }
     let early =

@@ -10,6 +10,7 @@
 //! | `history` | the backups and pieces of one history |
 //! | `windows`, `times` | which times in the names can be trusted; the state that a time selects |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
+//! | `calendar` | the age of backups, and those that stay for their day, week or month |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
 //! | `form` | whether the names show that a folder is encrypted |
 //! | `ledger`, `backlog`, `tip` | what goes into the next pieces, and their names |
@@ -23,6 +24,7 @@
 mod at;
 mod audit;
 mod backlog;
+mod calendar;
 mod catalog;
 mod choice;
 mod decoder;
@@ -49,6 +51,7 @@ mod windows;
 pub use at::{At, Only, Wanted};
 pub use audit::{Expected, Verdict, audit};
 pub use backlog::{Backlog, Batch};
+pub use calendar::Calendar;
 pub use catalog::Catalog;
 pub use choice::reachable;
 pub use fetch::{FetchError, fetch};

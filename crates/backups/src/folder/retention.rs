@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::audit::{Expected, Verdict, audit};
+use super::calendar::{Calendar, ages};
 use super::catalog::{Catalog, Undecided};
 use super::history::{FullBackup, History};
 use super::lineage::Lineage;
@@ -17,7 +18,7 @@ use crate::place::name::Name;
 /// old volumes has forked, and fill half a page of a list.
 const TIMELINES_KEPT: usize = 500;
 
-/// Which backups stay: those that either rule keeps.
+/// Which backups stay: those that any rule keeps.
 #[derive(Clone, Copy, Debug)]
 pub struct Retention {
     /// Number of the newest ones. Backups that are closer together than `every` count as one.
@@ -25,10 +26,21 @@ pub struct Retention {
     /// Time in which every moment must stay reachable.
     pub age: Option<Duration>,
     pub every: Duration,
+    /// The periods for which one backup stays, without its changes.
+    pub calendar: Calendar,
+}
+
+/// The backups that neither their number nor their age keeps, oldest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OldBackups {
+    /// Those to remove.
+    pub expired: Vec<Name>,
+    /// Those that stay for their day, week or month.
+    pub long_term: Vec<Name>,
 }
 
 impl Retention {
-    /// Returns how many of the newest backups stay. `seconds` has their times, the newest backup first.
+    /// Returns how many of the newest backups stay with their changes. `seconds` has their times, the newest backup first.
     pub(super) fn kept(&self, seconds: &[u64]) -> usize {
         let (mut counted, mut last) = (0, None::<u64>);
         let by_count = seconds.iter().position(|time| {
@@ -38,25 +50,19 @@ impl Retention {
             }
             counted >= self.count
         });
-        // A backup is no younger than the next one, and the largest step may be one of the clock.
-        let (mut later, mut sum, mut largest) = (seconds.first().copied().unwrap_or(0), 0, 0);
-        let by_age = seconds.iter().position(|time| {
-            let step = later.saturating_sub(*time);
-            (later, sum, largest) = (later - step, sum + step, largest.max(step));
-            self.age.is_none_or(|age| sum - largest >= age.as_secs())
-        });
+        let by_age = ages(seconds).position(|age| self.age.is_none_or(|kept| age.least >= kept.as_secs()));
         by_count.zip(by_age).map_or(seconds.len(), |(count, age)| count.max(age) + 1)
     }
 }
 
-/// Returns the backups to remove, once `made` is verified; `None` if nothing may be removed, because a restore would
+/// Returns the old backups, once `made` is verified; `None` if nothing may be removed, because a restore would
 /// not give this history. Only those before `made` go, so there is a good one even if two members remove backups at once.
 pub fn old_backups(
     catalog: &Catalog,
     own: Branch,
     made: &Name,
     retention: Retention,
-) -> Result<Option<Vec<Name>>, Undecided> {
+) -> Result<Option<OldBackups>, Undecided> {
     if !matches!(
         audit(catalog, own, Expected { revision: made.revision, piece: None })?,
         Verdict::Sound { .. }
@@ -64,21 +70,37 @@ pub fn old_backups(
         return Ok(None);
     }
     let history = History::whole(&Lineage::new(catalog), own)?;
-    let mut names: Vec<Name> =
+    let names: Vec<Name> =
         history.backups.iter().rev().map(|backup| backup.name).skip_while(|name| name != made).collect();
-    let kept = retention.kept(&names.iter().map(|name| name.seconds).collect::<Vec<_>>());
-    Ok(Some(names.drain(kept..).rev().collect()))
+    let seconds: Vec<u64> = names.iter().map(|name| name.seconds).collect();
+    let long_term = retention.calendar.kept(&seconds);
+    let mut old = OldBackups::default();
+    for (at, name) in names.into_iter().enumerate().skip(retention.kept(&seconds)).rev() {
+        let list = if long_term.contains(&at) { &mut old.long_term } else { &mut old.expired };
+        list.push(name);
+    }
+    Ok(Some(old))
 }
 
-/// Returns the parts of this history that none of its backups needs, oldest first.
-pub fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided> {
+/// Returns the parts of this history that none of its backups needs, oldest first. The `long_term` ones keep none.
+pub fn old_parts(catalog: &Catalog, own: Branch, long_term: &[Name]) -> Result<Vec<Part>, Undecided> {
     let history = History::whole(&Lineage::new(catalog), own)?;
     // A chain that is newer than the backups is about to get its own.
     let Some(newest) = history.backups.last().and_then(|backup| backup.chain) else { return Ok(Vec::new()) };
     let mut old = Vec::new();
     for (index, parts) in history.chains.iter().enumerate().take(newest + 1) {
         let Some(last) = parts.last().map(|used| used.part) else { continue };
-        let needed = first_needed_in_chain(&history, index)?;
+        let of_chain = history.backups.iter().filter(|backup| backup.chain == Some(index));
+        let (bare, recent): (Vec<_>, Vec<_>) = of_chain.partition(|backup| long_term.contains(&backup.name));
+        let mut needed = first_needed_by_any(&history, &recent)?;
+        for backup in bare.into_iter().rev() {
+            // A restore continues a backup by any part that begins at its revision. Without the parts between them,
+            // it would miss their leases and users.
+            let remaining = needed.or((index == newest).then_some(last));
+            if remaining.is_some_and(|part| part.revision <= backup.name.revision) {
+                needed = needed.into_iter().chain(first_needed(&history, backup)?).min();
+            }
+        }
         let is_unneeded = |part: &Part| match needed {
             Some(first) => *part < first,
             // In the newest chain, a leader may be writing the first piece of a later part.
@@ -93,10 +115,10 @@ pub fn old_parts(catalog: &Catalog, own: Branch) -> Result<Vec<Part>, Undecided>
     Ok(old)
 }
 
-/// Returns the first part of a chain that any backup needs.
-fn first_needed_in_chain(history: &History<'_>, chain: usize) -> Result<Option<Part>, Undecided> {
+/// Returns the first part that any of these backups of one chain needs.
+fn first_needed_by_any(history: &History<'_>, backups: &[&FullBackup]) -> Result<Option<Part>, Undecided> {
     let mut first = None::<Part>;
-    for backup in history.backups.iter().filter(|backup| backup.chain == Some(chain)) {
+    for backup in backups {
         // This saves the lists of later parts: the backups are in the order of their revisions.
         if first.zip(history.parts_after(backup).first()).is_some_and(|(first, used)| first <= used.part) {
             break;

@@ -60,7 +60,7 @@ pub struct Failing {
     pub member: String,
     /// Time of the first report with this `after`.
     pub since: u64,
-    /// Time of the last report.
+    /// Time of the last report that changed more than the reason, or was an event.
     pub reported: u64,
     /// Revision after which changes wait for their upload, if that is known.
     pub after: Option<i64>,

@@ -8,7 +8,7 @@ use http::request;
 use serde_json::Value;
 use setstone::client::Endpoint;
 use setstone::internal::problems;
-use setstone::internal::status::{DutyStatus, LocatedMember, MemberStatus, Timing};
+use setstone::internal::status::{BackupTimes, DutyStatus, LocatedMember, MemberStatus, Timing};
 use setstone::internal::transport::http1::Requests;
 use setstone_mvcc::role::NO_SOURCE;
 use tokio::net::TcpStream;
@@ -99,7 +99,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
             .find(|member| is_there(&member.id) && !member.name.is_empty())
             .map(|member| member.name.clone())
     };
-    let sections: [(&str, Vec<String>); 10] = [
+    let sections: [(&str, Vec<String>); 11] = [
         ("start", vec![start.decided.clone()]),
         ("last stop", last_stop.collect()),
         (
@@ -119,6 +119,7 @@ fn print(status: &MemberStatus, out: &mut dyn Write) -> Result<(), Failure> {
         ),
         ("members", status.scale.iter().map(|line| crate::inputs::named::with_names(line, pod_at)).collect()),
         ("locations", status.survival.iter().flat_map(|is| &is.locations).map(located).collect()),
+        ("backups", status.backups.iter().flat_map(backups).collect()),
         ("duties", duties(&status.duties)),
         ("survives", status.survival.iter().map(problems::survives).collect()),
     ];
@@ -137,6 +138,15 @@ fn source(id: &str) -> String {
     } else {
         format!("the cluster {id}")
     }
+}
+
+/// Returns the lines about the last full backup and the next one.
+pub(super) fn backups(times: &BackupTimes) -> [String; 2] {
+    let last = times.last.map(|last| format!("{} at revision {}", problems::date(last.time), last.revision));
+    [
+        format!("last {}", last.as_deref().unwrap_or("unknown")),
+        format!("next try {}", times.next_try.map_or("once a member can make one".into(), problems::date)),
+    ]
 }
 
 /// Returns a line for each duty that fails or is late, and one for all others. `--json` has every row.
@@ -266,6 +276,7 @@ mod tests {
                 { "id": "1#1", "roundTripMillis": null, "timeoutMillis": 2001.0 },
             ] },
             "scale": ["desired size: 3", "nothing to change"],
+            "backups": { "last": { "revision": 9, "time": 1_769_839_200 }, "nextTry": 1_769_860_800 },
             "survival": {
                 "members": 0, "nodes": 0,
                 "locations": [{ "name": "setstone-2", "location": { "node": "n1" }, "votes": true }],
@@ -285,6 +296,8 @@ mod tests {
         members    desired size: 3
                    nothing to change
         locations  setstone-2: node n1, zone unknown; votes; silent, sick or not serving
+        backups    last 2026-01-31T06:00:00Z at revision 9
+                   next try 2026-01-31T12:00:00Z
         survives   no loss of a voter
         ");
     }

@@ -350,6 +350,11 @@ pub(crate) fn print(rows: &[Row], names: &Names, out: &mut dyn Write) -> Result<
     // A member that is cut off has old findings.
     let lag = statuses().filter_map(|(_, own)| own.lag).min_by_key(|lag| lag.seconds.unwrap_or(i64::MAX));
     print_lag(lag, "Lag:", out)?;
+    let backups: Vec<_> = statuses().filter_map(|(_, own)| own.backups).collect();
+    if let Some((first, others)) = backups.split_first() {
+        let text = format!("Backups: {}", admin::backups(&first.joined(others)).join("; "));
+        writeln!(out, "{}", output::wrap(&text, width))?;
+    }
     statuses().try_for_each(|(endpoint, own)| print_expiry(&own.certificates, &format!("{endpoint}:"), out))
 }
 

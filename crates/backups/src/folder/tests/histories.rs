@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::notes::{Branch, Label, Note};
 use super::super::requests::hedged;
 use super::super::retention::Retention;
-use super::super::{Expected, Verdict, audit};
+use super::super::{Calendar, Expected, Verdict, audit};
 use super::*;
 use crate::mvcc::timeline::{GENERATION, Timeline};
 
@@ -169,8 +169,9 @@ fn a_clock_that_was_wrong_once_selects_nothing_wrong() {
 #[test]
 fn no_single_reading_of_a_clock_removes_a_backup() {
     let kept = |count, hours: Option<u64>, times: &[u64]| {
+        let age = hours.map(Duration::from_hours);
         let retention =
-            Retention { count, age: hours.map(Duration::from_hours), every: Duration::from_hours(6) };
+            Retention { count, age, every: Duration::from_hours(6), calendar: Calendar::default() };
         retention.kept(&times.iter().rev().map(|hour| hour * HOUR).collect::<Vec<_>>())
     };
     let regular: Vec<u64> = (0..12).map(|number| 1_000 + 6 * number).collect();

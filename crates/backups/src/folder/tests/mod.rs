@@ -1,5 +1,6 @@
 //! Names, and the choice among uploads that have no timeline, as version 0.2 wrote them.
 
+mod calendar;
 mod histories;
 mod model;
 mod pieces;

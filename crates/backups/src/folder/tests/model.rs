@@ -13,7 +13,7 @@ use super::super::choice::Choice;
 use super::super::notes::{Branch, Label, Note};
 use super::super::retention::{Retention, old_backups, old_notes, old_parts};
 use super::super::uploader::{Action, BatchStep, Event, Facts, FoundChain, UploadedPiece, Uploader};
-use super::super::{History, Tip, Verdict, audit};
+use super::super::{Calendar, History, Tip, Verdict, audit};
 use super::*;
 use crate::mvcc::conditions::Uploads;
 use crate::mvcc::timeline::Timeline;
@@ -132,6 +132,8 @@ struct World {
     passed: u64,
     bucket: Bucket,
     is_down: bool,
+    /// Whether every second backup is a long-term one. No life is long enough for a calendar.
+    has_long_term: bool,
     sites: Vec<Site>,
     /// For each state of the keys, the one before it.
     before: Vec<Option<Keys>>,
@@ -333,18 +335,19 @@ impl World {
 
     fn remove_old(&mut self, site: &Site) {
         let (made, own) = (self.back_up(site), site.branch());
-        let retention =
-            Retention { count: self.random.random_range(1..3), age: None, every: Duration::from_secs(10) };
-        let Some(backups) =
-            self.bucket.decide(|catalog| old_backups(catalog, own, &made, retention)).unwrap()
+        let (count, every) = (self.random.random_range(1..3), Duration::from_secs(10));
+        let retention = Retention { count, age: None, every, calendar: Calendar::default() };
+        let Some(old) = self.bucket.decide(|catalog| old_backups(catalog, own, &made, retention)).unwrap()
         else {
             return;
         };
+        let (long_term, expired): (Vec<Name>, Vec<Name>) =
+            old.expired.into_iter().partition(|name| self.has_long_term && name.member % 2 == 0);
         let mut removed: Vec<Keys> =
-            backups.iter().map(|name| self.bucket.backups.remove(name).unwrap()).collect();
+            expired.iter().map(|name| self.bucket.backups.remove(name).unwrap()).collect();
         let notes = self.bucket.decide(|catalog| old_notes(catalog, own)).unwrap();
-        let before = self.reads_of_backups();
-        for part in self.bucket.decide(|catalog| old_parts(catalog, own)).unwrap() {
+        let before = self.reads_of_backups(&long_term);
+        for part in self.bucket.decide(|catalog| old_parts(catalog, own, &long_term)).unwrap() {
             removed.extend(
                 self.bucket
                     .list(part)
@@ -352,7 +355,7 @@ impl World {
                     .filter_map(|piece| self.bucket.pieces.remove(piece).unwrap().0.pop()),
             );
         }
-        assert_eq!(self.reads_of_backups(), before, "a restore needs a part that was removed");
+        assert_eq!(self.reads_of_backups(&long_term), before, "a restore needs a part that was removed");
         assert!(notes.iter().all(|note| self.bucket.notes.remove(&note.to_string())));
         assert!(
             removed.iter().all(|keys| self.descends(site.head().1, *keys)),
@@ -361,9 +364,10 @@ impl World {
         assert!(matches!(self.verdict(site), Verdict::Sound { .. }), "retention has removed too much");
     }
 
-    /// Returns the uploads that a restore reads for the revision of each backup, and for the newest state.
-    fn reads_of_backups(&self) -> Vec<Option<(Name, Vec<PieceName>)>> {
-        let revisions = self.bucket.backups.keys().map(|name| Some(At::Revision(name.revision)));
+    /// Returns the uploads that a restore reads for the newest state, and at each backup that keeps its changes.
+    fn reads_of_backups(&self, long_term: &[Name]) -> Vec<Option<(Name, Vec<PieceName>)>> {
+        let recent = self.bucket.backups.keys().filter(|name| !long_term.contains(name));
+        let revisions = recent.map(|name| Some(At::Revision(name.revision)));
         let read = |at| {
             let (_, choice) = self.bucket.restore(at, START + self.passed).ok()?;
             Some((choice.path.backup, choice.path.needed().to_vec()))
@@ -561,6 +565,7 @@ fn check_seeds(seeds: impl Iterator<Item = u64>) {
             passed: 0,
             bucket: Bucket::default(),
             is_down: false,
+            has_long_term: seed % 3 == 1,
             sites: vec![Site::new(A, [(1, 0)].into(), None)],
             before: vec![None],
             seen: BTreeMap::new(),

@@ -33,7 +33,7 @@ fn idle(timeline: u64, number: u64) -> Vec<PieceName> {
 /// Returns the timelines of the parts that go. Checks that a restore reads the same without them, from the oldest backup
 /// on.
 fn removed(before: &Catalog) -> Vec<u64> {
-    let old = old_parts(before, Branch { cluster: A, timeline: THIRD }).unwrap();
+    let old = old_parts(before, Branch { cluster: A, timeline: THIRD }, &[]).unwrap();
     let mut after = before.clone();
     after.parts.retain(|part| !old.contains(part));
     after.listed.retain(|part, _| !old.contains(part));
@@ -91,6 +91,55 @@ fn the_parts_of_other_histories_stay() {
     let (twin, went_on) = (SECOND + 1, pieces(chain(A, 100, 10), SECOND, 2, &[20, 20, 25]));
     let mut catalog = folder(&[(110, 20, THIRD)], &[went_on, idle(twin, 2), idle(THIRD, 3)]);
     catalog.add(timeline(twin, FIRST, 20));
-    let old = old_parts(&catalog, Branch { cluster: A, timeline: THIRD }).unwrap();
+    let old = old_parts(&catalog, Branch { cluster: A, timeline: THIRD }, &[]).unwrap();
     assert!(old.iter().all(|part| part.term == FIRST), "{old:?}");
+}
+
+/// Returns one leader's chain with a write in each second, in parts that begin at these revisions.
+fn steady(starts: &[i64], backups: &[Name]) -> Catalog {
+    let part = |(at, span): (u64, &[i64])| {
+        let revisions: Vec<i64> = (0..=1_000).map(|step| (span[0] + step).min(span[1])).collect();
+        pieces(chain(A, 100, 10), FIRST, at * 1_000, &revisions)
+    };
+    let mut catalog = catalog(backups, &(0..).zip(starts.windows(2)).map(part).collect::<Vec<_>>());
+    catalog.add(timeline(FIRST, 0, 10));
+    for name in backups {
+        catalog.add(label(*name, FIRST));
+    }
+    catalog
+}
+
+/// Removes the parts that go if the first backup is a long-term one, and returns their first revisions.
+fn thin_out(catalog: &mut Catalog) -> Vec<i64> {
+    let old = old_parts(catalog, Branch { cluster: A, timeline: FIRST }, &catalog.backups[..1]).unwrap();
+    catalog.parts.retain(|part| !old.contains(part));
+    catalog.listed.retain(|part, _| !old.contains(part));
+    old.iter().map(|part| part.revision).collect()
+}
+
+#[test]
+fn a_long_term_backup_keeps_no_changes_and_gives_only_its_own_state() {
+    let mut catalog = steady(&[10, 1_010, 2_010, 3_010], &[backup(A, 600, 511), backup(A, 2_600, 2_511)]);
+    assert_eq!(thin_out(&mut catalog), [10, 1_010]);
+    assert_eq!(chosen(&catalog, second(600)), Ok((511, 511)));
+    assert_eq!(chosen(&catalog, Some(At::Revision(511))), Ok((511, 511)));
+    assert_eq!(chosen(&catalog, None), Ok((2_511, 3_010)));
+    // The folder still has the changes of the later moments, but no backup that they continue.
+    for (seconds, revision) in [(606, 512), (2_300, 2_200)] {
+        let refusal = chosen(&catalog, second(seconds)).unwrap_err();
+        assert!(refusal.contains(&format!("The nearest reachable times are {}", time(600_000))), "{refusal}");
+        let refusal = chosen(&catalog, Some(At::Revision(revision))).unwrap_err();
+        assert!(refusal.starts_with("it does not have revision"), "{refusal}");
+    }
+    let (listed, refusal) = reachable(&catalog, NOW).unwrap();
+    let revisions: Vec<_> = listed.iter().map(|range| range.revisions).collect();
+    assert_eq!((revisions, refusal), (vec![(511, 511), (2_511, 3_010)], None));
+    assert_eq!(listed[0].millis, Some((600_000, 600_000)));
+}
+
+#[test]
+fn a_long_term_backup_is_never_continued_across_removed_leases_and_users() {
+    // No key changes from the first backup until the last part begins.
+    let mut catalog = steady(&[10, 20, 30, 30, 1_030], &[backup(A, 1_500, 30), backup(A, 3_600, 531)]);
+    assert_eq!(thin_out(&mut catalog), [10]);
 }

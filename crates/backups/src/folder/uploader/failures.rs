@@ -8,27 +8,36 @@ use crate::mvcc::conditions::Failing;
 const UPLOAD_FAILURE_REMINDER: Duration = Duration::from_hours(1);
 /// Minimum time before a failure becomes a further event because its reason has changed.
 const UPLOAD_REASON_INTERVAL: Duration = Duration::from_secs(10);
+/// Minimum time between two log entries that only change the later words of a reason.
+const UPLOAD_REWORD_INTERVAL: Duration = Duration::from_secs(30);
+/// Number of words at the start of a reason that tell people what has failed. Its cause often follows them.
+const LEADING_WORDS: usize = 12;
 
 /// What to do with a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     Skip,
+    /// Changes only the reason, so that the next reminder keeps its time.
+    Reword,
     /// Changes the condition without an event.
     Record,
     /// Changes it with an event.
     Announce,
 }
 
-/// Returns whether two reasons begin with the same words, so that people need not read both. Numbers may differ.
-pub(super) fn are_alike(one: &str, other: &str) -> bool {
-    let words = |text: &str| {
-        text.split_whitespace().take(12).filter(|word| !word.contains(char::is_numeric)).collect::<String>()
-    };
-    words(one) == words(other)
+/// Returns the first words of a reason, without those that have digits, such as times and names of uploads.
+fn words(reason: &str, count: usize) -> String {
+    reason.split_whitespace().take(count).filter(|word| !word.contains(char::is_numeric)).collect()
 }
 
-/// Decides on a failure. All that decisions read is stored whatever the reason says.
-pub fn step(known: Option<&Failing>, new: &Failing) -> Step {
+/// Returns whether two reasons begin with the same words, so that people need not read both. Numbers may differ.
+pub(super) fn are_alike(one: &str, other: &str) -> bool {
+    words(one, LEADING_WORDS) == words(other, LEADING_WORDS)
+}
+
+/// Decides on a failure. All that decisions read is stored whatever the reason says. `silence` is the time since this
+/// process has last recorded a failure of this kind.
+pub fn step(known: Option<&Failing>, new: &Failing, silence: Duration) -> Step {
     let Some(known) = known else { return Step::Announce };
     let is_alike = are_alike(&known.reason, &new.reason);
     let pause = if is_alike { UPLOAD_FAILURE_REMINDER } else { UPLOAD_REASON_INTERVAL };
@@ -36,6 +45,10 @@ pub fn step(known: Option<&Failing>, new: &Failing) -> Step {
         Step::Announce
     } else if (&known.member, known.after) != (&new.member, new.after) {
         Step::Record
+    } else if silence >= UPLOAD_REWORD_INTERVAL
+        && words(&known.reason, usize::MAX) != words(&new.reason, usize::MAX)
+    {
+        Step::Reword
     } else {
         Step::Skip
     }
@@ -63,8 +76,25 @@ mod tests {
                 after,
                 reason: reason.into(),
             };
-            assert_eq!(step(Some(&known), &new), expected, "{new:?}");
-            assert_eq!(step(None, &new), Step::Announce);
+            assert_eq!(step(Some(&known), &new, Duration::ZERO), expected, "{new:?}");
+            assert_eq!(step(None, &new, Duration::ZERO), Step::Announce);
+        }
+    }
+
+    #[test]
+    fn a_new_cause_at_the_end_of_a_reason_is_recorded_at_a_bounded_rate() {
+        let failing = |cause: &str, reported| {
+            let reason = format!("{}: {cause}", "word ".repeat(LEADING_WORDS));
+            Failing { reason, reported, ..Failing::default() }
+        };
+        for (cause, seconds, expected) in [
+            ("access denied", 29, Step::Skip),
+            ("access denied", 30, Step::Reword),
+            ("refused after 70 ms", 3_599, Step::Skip),
+            ("access denied", 3_600, Step::Announce),
+        ] {
+            let (known, new) = (failing("refused after 5 ms", 0), failing(cause, seconds * 1_000));
+            assert_eq!(step(Some(&known), &new, Duration::from_secs(seconds)), expected, "{new:?}");
         }
     }
 }
