@@ -181,7 +181,7 @@ fn another_name_is_refused() {
 fn the_notes_name_what_an_upgrade_leaves_unchanged() {
     const LARGER: &str = "{quota: 4Gi, persistence: {size: 16Gi}}";
     for (installed, values, part, is_said) in [
-        ("", "", "set podManagementPolicy to Parallel", true),
+        ("", "", "podManagementPolicy to Parallel in that file", true),
         ("", "", "CHART --values values.yaml", true),
         ("podManagementPolicy: Parallel", "podManagementPolicy: Parallel", "orphan", false),
         ("podManagementPolicy: Parallel", "", "podManagementPolicy stays Parallel", true),
