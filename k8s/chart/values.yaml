@@ -182,7 +182,8 @@ auth:
     certKeyFilename: tls.key
     caFilename: ca.crt
 
-# Prefix limits, which the Job of auth.users sets. For example [{prefix: /pay/, bytes: 500Mi, keys: 100000}].
+# Prefix limits, which the Job of auth.users sets. For example [{prefix: /pay/, bytes: 500Mi, keys: 100000, name: pay}].
+# The name labels the metric and the alert. After an upgrade from 0.8.0, the Job sets it only when levelDelay has passed.
 limits: []
 
 # Without auth.rbac or auth.client.enableAuthentication, the NetworkPolicy admits clients only from the release's

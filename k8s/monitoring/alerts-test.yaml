@@ -308,6 +308,21 @@ tests:
           - {labels: '{alertname="SetstoneAuditLinesLost"}', value: 1}
           - {labels: '{alertname="SetstoneManyLeases"}', value: 1}
 
+  - name: each name of a limit has its own alert
+    interval: 1m
+    input_series:
+      - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="0"}', values: 0x20}
+      - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="0", limit="pay"}', values: 0.95x20}
+      - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="1", limit="pay"}', values: 0.95x20}
+      - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="0", limit="shop"}', values: 1x20}
+      - {series: 'setstone_prefix_limit_used_ratio{job="s", instance="0", limit="mail"}', values: 0.9x20}
+    promql_expr_test:
+      - expr: count by (alertname, limit) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SetstonePrefixLimitNearlyUsed", limit="pay"}', value: 1}
+          - {labels: '{alertname="SetstonePrefixLimitNearlyUsed", limit="shop"}', value: 1}
+
   - name: backups work, fail long ago, or are off
     interval: 1m
     input_series:

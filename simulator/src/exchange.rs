@@ -203,7 +203,7 @@ impl Act<'_> {
             value: attempt.to_string().into(),
             ..Change::default()
         };
-        let all = items.iter().cloned().chain([Item { item: Some(Kind::Change(mark)) }]);
+        let all = items.iter().cloned().chain([Item::from(Kind::Change(mark))]);
         let slowness = *dice.pick(&[0, 10, 200]).unwrap_or(&0);
         let is_sent = Cell::new(false);
         let portions = futures::stream::iter(all.enumerate().map(Some).chain([None])).filter_map(|next| {

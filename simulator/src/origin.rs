@@ -157,7 +157,7 @@ impl Origin {
 
 fn items(leases: BTreeMap<i64, i64>, changes: &[Change]) -> Vec<Item> {
     let leases = leases.into_iter().map(|(id, ttl)| Kind::Lease(Lease { id, ttl }));
-    leases.chain(changes.iter().cloned().map(Kind::Change)).map(|item| Item { item: Some(item) }).collect()
+    leases.chain(changes.iter().cloned().map(Kind::Change)).map(Item::from).collect()
 }
 
 /// Returns a complaint about each change that clients were told they made, although the store followed another one.

@@ -7,6 +7,10 @@ use crate::proto::content::Item;
 
 /// Returns the limit that the backup of a plan has on a prefix. The remainder by 8 already decides the kind of plan.
 pub(super) fn limit_item(plan: &Plan, prefix: &'static str) -> Option<Item> {
-    let limit = Limit { prefix: prefix.into(), most: Amount { keys: 1 << 20, bytes: 1 << 40 } };
+    let limit = Limit {
+        prefix: prefix.into(),
+        most: Amount { keys: 1 << 20, bytes: 1 << 40 },
+        name: "seeded".into(),
+    };
     (!plan.migrates() && (plan.seed / 8).is_multiple_of(2)).then(|| item_of_limit(&limit))
 }

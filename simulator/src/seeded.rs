@@ -89,7 +89,7 @@ fn file(changes: &[Change], limit: Option<Item>) -> Result<Vec<u8>, BackupError>
     let mut writer = Writer::new(file, &head, Origin::default())?;
     limit.map_or(Ok(()), |limit| writer.add(limit))?;
     for change in changes {
-        writer.add(Item { item: Some(Kind::Change(change.clone())) })?;
+        writer.add(Item::from(Kind::Change(change.clone())))?;
     }
     let (file, length) = writer.finish()?;
     let mut bytes = vec![0; length as usize];

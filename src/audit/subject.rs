@@ -59,6 +59,9 @@ impl Subject {
             Command::Auth(command) => return subject.with_auth(command),
             Command::Limit(LimitCommand::Set(limit)) => {
                 subject.add(Operation::Name, &limit.prefix, &prefix_end(&limit.prefix));
+                if !limit.name.is_empty() {
+                    subject = subject.with_text("name", &limit.name);
+                }
                 return subject.with("max_keys", limit.most.keys).with("max_bytes", limit.most.bytes);
             }
             Command::Limit(LimitCommand::Remove(prefix)) => {

@@ -225,7 +225,7 @@ fn write_backup(file: Box<dyn File>, name: &Name) -> Result<(), BackupError> {
     let put =
         Change { revision, create_revision: revision, version: 1, key: "k".into(), ..Change::default() };
     if revision > Revision::EMPTY_STORE {
-        writer.add(Item { item: Some(item::Item::Change(put)) })?;
+        writer.add(Item::from(item::Item::Change(put)))?;
     }
     writer.finish().map(drop)
 }

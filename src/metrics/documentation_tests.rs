@@ -32,6 +32,7 @@ fn all_in_use() -> Metrics {
     metrics.certificates.report("peer", Arc::new(vec![("server", Validity::default())].into()));
     let (locations, risks) = (vec![LocatedMember::default()], vec![QuorumRisk::default()]);
     metrics.survival.set(Some(Survival { locations, risks, ..Survival::default() }));
+    metrics.sharing.limit_used.set([("pay", 0.5)]);
     metrics.lineage.set(DiskStatus { cluster: "1".into(), ..DiskStatus::default() });
     metrics
 }

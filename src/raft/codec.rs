@@ -161,18 +161,22 @@ fn request_from_log(request: log::Request) -> Result<Request, CodecError> {
 
 fn limit_to_log(command: LimitCommand) -> log::LimitCommand {
     match command {
-        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes } }) => {
-            log::LimitCommand { prefix, remove: false, keys, bytes }
+        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes }, name }) => {
+            log::LimitCommand { prefix, remove: false, keys, bytes, name }
         }
-        LimitCommand::Remove(prefix) => log::LimitCommand { prefix, remove: true, keys: 0, bytes: 0 },
+        LimitCommand::Remove(prefix) => {
+            log::LimitCommand { prefix, remove: true, ..log::LimitCommand::default() }
+        }
     }
 }
 
-fn limit_from_log(log::LimitCommand { prefix, remove, keys, bytes }: log::LimitCommand) -> LimitCommand {
+fn limit_from_log(
+    log::LimitCommand { prefix, remove, keys, bytes, name }: log::LimitCommand,
+) -> LimitCommand {
     if remove {
         LimitCommand::Remove(prefix)
     } else {
-        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes } })
+        LimitCommand::Set(Limit { prefix, most: Amount { keys, bytes }, name })
     }
 }
 

@@ -280,7 +280,7 @@ async fn a_store_that_follows_an_etcd_keeps_its_history_until_the_cut_over() {
         value: noise(1, 64 * KIB),
         ..Change::default()
     };
-    let item = |revision| Item { item: Some(Kind::Change(change(revision))) };
+    let item = |revision| Item::from(Kind::Change(change(revision)));
     let cluster = start_in_memory(2 * MIB).await;
     let (store, connection) = (cluster.node(0).client(), cluster.connection(0));
     let items = futures::stream::iter([Ok(vec![item(2)])]);

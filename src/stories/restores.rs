@@ -30,7 +30,7 @@ async fn restore_too_much(cluster: &Cluster, small: usize) {
         let (key, value) = (format!("r{revision}").into(), value.clone());
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Ok(vec![Item { item: Some(item::Item::Change(change)) }])
+        Ok(vec![Item::from(item::Item::Change(change))])
     });
     let restore = async {
         let head = Head { revision: KEYS + 1, ..Head::default() };

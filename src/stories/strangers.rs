@@ -217,7 +217,7 @@ async fn a_backup_without_authentication_keeps_the_present_root() {
     let root = Connection::new(cluster.address(0).to_string().parse().unwrap(), &options);
     let user = |name: &'static str| {
         let password = bcrypt::hash("saved", 4).unwrap().into();
-        Item { item: Some(item::Item::User(User { name: name.into(), password, ..User::default() })) }
+        Item::from(item::Item::User(User { name: name.into(), password, ..User::default() }))
     };
     for users in [vec![], vec![user("ann"), user("root")]] {
         let head = Head { revision: 1, ..Head::default() };

@@ -168,3 +168,56 @@ fn a_job_waits_for_authentication_and_does_nothing_at_a_standby() {
     assert_eq!(standby.changes(TEAMS, JOB), json!([]));
     assert_eq!(code(&standby.apply(TEAMS, "")), 1);
 }
+
+#[test]
+fn a_file_gives_a_limit_its_name_and_takes_it_away() {
+    let store = Store::start(&[]).enable();
+    let named = "limits: [{prefix: /pay/, keys: 2, name: pay}]";
+    assert_eq!(store.changes(named, ""), json!(["limit /pay/: set to 2 keys, with the name pay"]));
+    let exported = store.0.must("auth export --user root:pw");
+    assert!(exported.contains("name: pay"), "{exported}");
+    assert_eq!(store.changes(&exported, ""), json!([]));
+    assert_eq!(
+        store.changes("limits: [{prefix: /pay/, keys: 2}]", ""),
+        json!(["limit /pay/: set to 2 keys"])
+    );
+    assert!(!store.0.must("auth export --user root:pw").contains("name"));
+}
+
+#[test]
+#[ignore = "weekly upgrade: needs releases"]
+fn names_of_limits_wait_for_their_level_and_leave_backups_readable_for_0_8_0() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
+    let (data, backup) = (path("data"), path("saved.db"));
+    let release = harness::releases::all().into_iter().find(|release| release.version == "0.8.0");
+    let program = release.unwrap().unpack(folder.path());
+    let old = |more: &[&str]| {
+        let arguments = [&["serve", "--exit-with-stdin"], more].concat();
+        Member::start_as(&mut harness::command::command(&program, &arguments))
+    };
+    let upgraded = |delay| {
+        Store(Member::start(&["--data-dir", &data, "--level-delay", delay]), tempfile::tempdir().unwrap())
+    };
+    let limits = |member: &Member| member.document("limit list")["limits"].take();
+    let file = "roles: {pay: []}\nlimits: [{prefix: /pay/, keys: 2, name: pay}]";
+
+    let member = old(&["--data-dir", &data]);
+    assert_fails(&member.line("limit set /pay/ --keys 2 --name pay"), 1, "needs level 7");
+    member.stop();
+    let store = upgraded("1h");
+    assert_fails(&store.apply(file, ""), 1, "needs level 7");
+    assert_eq!(limits(&store.0), json!([]));
+    let waited = store.apply(file, "--wait 1ms");
+    assert!(code(&waited) == 1 && stderr(&waited).contains("incomplete after 2 changes"), "{waited:?}");
+    let unnamed = limits(&store.0);
+    store.0.stop();
+
+    let store = upgraded("0s");
+    assert_eq!(store.changes(file, "--wait 1m"), json!(["limit /pay/: set to 2 keys, with the name pay"]));
+    store.0.must(&format!("snapshot save {backup}"));
+    assert_eq!(limits(&old(&["--memory", "--seed", &backup])), unnamed);
+    let member = old(&["--memory"]);
+    member.must(&format!("snapshot restore {backup} --yes"));
+    assert_eq!(limits(&member), unnamed);
+}

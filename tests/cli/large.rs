@@ -40,7 +40,7 @@ fn write(path: &Path, count: u64, value_bytes: u64) {
         let value = Bytes::from(value);
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        writer.add(Item { item: Some(Kind::Change(change)) }).unwrap();
+        writer.add(Item::from(Kind::Change(change))).unwrap();
     }
     writer.finish().unwrap();
     let mut file = std::fs::OpenOptions::new().read(true).append(true).open(path).unwrap();

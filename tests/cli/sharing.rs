@@ -116,6 +116,30 @@ fn a_limit_refuses_growth_of_its_prefix_alone() {
 }
 
 #[test]
+fn the_name_of_a_limit_labels_its_metric_until_it_is_removed() {
+    const METRIC: &str = "setstone_prefix_limit_used_ratio";
+    let member = Member::start(&["--memory"]);
+    for line in ["put /a/1 x", "put /b/1 x", "put /c/1 x", "limit set /c/ --keys 10"] {
+        member.must(line);
+    }
+    member.must("limit set /a/ --keys 1 --name pay");
+    member.must("limit set /b/ --keys 4 --name pay");
+    assert!(member.must("limit set /a/ --keys 2").contains("pay"), "the name stays");
+    let shows = |series: &str, used: f64| {
+        until(series, || {
+            member.process.http("/metrics").body.contains(&format!("\n{series} {used}\n")).then_some(())
+        });
+    };
+    shows(&format!("{METRIC}{{limit=\"pay\"}}"), 0.5);
+    shows(METRIC, 0.1);
+    assert_fails(&member.line("limit set /a/ --keys 2 --name a/b"), 2, "ASCII letters");
+    member.must("limit set /a/ --keys 2 --name=");
+    member.must("limit remove /b/");
+    shows(METRIC, 0.5);
+    assert!(!member.process.http("/metrics").body.contains("limit=\"pay\""));
+}
+
+#[test]
 fn limits_survive_restarts_backups_restores_and_seeds() {
     let folder = Folder::new();
     let (data, file) = (folder.beside("data"), folder.beside("saved.db"));
@@ -124,11 +148,14 @@ fn limits_survive_restarts_backups_restores_and_seeds() {
     folder.reaches(write(&member, "put /a/1 x"));
     member.must("limit set /a/ --keys 1");
     folder.reaches(write(&member, "put /a/1 y"));
+    member.must("limit set /a/ --keys 1 --name pay");
+    folder.reaches(write(&member, "put /a/1 z"));
     member.must(&format!("snapshot save {file}"));
     member.stop();
     let is_limited = |member: &Member| {
         assert_fails(&member.line("put /a/2 x"), 1, "may have 1 keys and has 1");
         assert_eq!(member.document("limit list")["limits"].as_array().unwrap().len(), 1);
+        assert_eq!(member.document("limit list")["limits"][0]["name"], "pay");
         assert_eq!(member.must("role list").trim(), "");
     };
     for source in [&file, &folder.path] {

@@ -21,7 +21,7 @@ fn made(directory: &Path, head: Head, changes: &[Change]) -> Vec<u8> {
     let mut writer =
         Writer::new(RealFiles.open(&path, Open::Create).unwrap(), &head, Origin::default()).unwrap();
     for change in changes {
-        writer.add(Item { item: Some(Kind::Change(change.clone())) }).unwrap();
+        writer.add(Item::from(Kind::Change(change.clone()))).unwrap();
     }
     writer.finish().unwrap();
     let bytes = std::fs::read(&path).unwrap();

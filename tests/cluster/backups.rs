@@ -44,7 +44,7 @@ fn items(letter: u8) -> Vec<Vec<Item>> {
         let (key, value) = (format!("k/{number:04}").into(), value_of(letter).into());
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Item { item: Some(Kind::Change(change)) }
+        Item::from(Kind::Change(change))
     };
     let all: Vec<Item> = (0..KEYS).map(item).collect();
     all.chunks(100).map(<[Item]>::to_vec).collect()

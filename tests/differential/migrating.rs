@@ -338,7 +338,7 @@ pub async fn move_past_a_difference(etcd: &Etcd, setstone: SocketAddr) {
         value: "forged".into(),
         ..content::Change::default()
     };
-    let items = vec![content::Item { item: Some(content::item::Item::Change(forged)) }];
+    let items = vec![content::Item::from(content::item::Item::Change(forged))];
     ours.repeat(content::Repeat { source, items, ..content::Repeat::default() }).await.unwrap();
     let real = Put { key: "x".into(), value: "real".into(), ..Put::default() };
     assert_eq!(theirs.put(real).await.unwrap().header.revision, next);

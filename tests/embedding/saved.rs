@@ -291,7 +291,7 @@ async fn a_followed_store_with_a_large_file_and_revisions_above_the_largest_requ
         value: harness::noise(bytes).into(),
         ..Change::default()
     };
-    let items = [put(0, 1), put(1, 5 * MIB)].map(|put| Item { item: Some(item::Item::Change(put)) }).into();
+    let items = [put(0, 1), put(1, 5 * MIB)].map(|put| Item::from(item::Item::Change(put))).into();
     client.repeat(Repeat { source: 7, items, ..Repeat::default() }).await.unwrap();
     client.open_for_writes(2).await.unwrap();
     case.check_saved(root.path(), nodes).await;

@@ -15,7 +15,7 @@ auth:
   peer: {networkProtected: true}
   roles: {pay: [{prefix: /pay/, access: readwrite}], 'no': [{range: ['007', ''], access: read}], gone: null}
   users: {pay: {roles: [pay, 'no'], existingSecret: pay-1}, machine: {}, gone: null}
-limits: [{prefix: /pay/, bytes: 500Mi, keys: 1000000}]
+limits: [{prefix: /pay/, bytes: 500Mi, keys: 1000000, name: pay}]
 ";
 
 fn one<'a>(objects: &'a Objects, wanted: &str) -> &'a Value {
@@ -82,7 +82,7 @@ fn the_job_gives_a_member_the_users_of_the_values() {
     let expected = json!({
         "roles": {"no": [{"range": ["007", ""], "access": "read"}], "pay": [{"prefix": "/pay/", "access": "readwrite"}]},
         "users": {"machine": {"roles": []}, "pay": {"roles": ["no", "pay"]}},
-        "limits": [{"prefix": "/pay/", "bytes": "500MiB", "keys": 1_000_000}],
+        "limits": [{"prefix": "/pay/", "bytes": "500MiB", "keys": 1_000_000, "name": "pay"}],
     });
     assert_eq!(serde_json::from_str::<Value>(&exported).unwrap(), expected);
     assert_eq!(run_pod(&objects, pod, &member).trim_end(), "Nothing to change");

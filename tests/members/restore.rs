@@ -58,7 +58,7 @@ fn content(keys: i64, value: &str) -> Vec<Item> {
     };
     let lease = Kind::Lease(Lease { id: 7, ttl: 60 });
     let kinds = std::iter::once(lease).chain((0..keys).map(change));
-    kinds.map(|kind| Item { item: Some(kind) }).collect()
+    kinds.map(Item::from).collect()
 }
 
 /// Restores a content, a hundred items at a time.
@@ -151,11 +151,11 @@ async fn users_come_from_the_backup_and_only_root_restores() {
     let user = |name: &str, role: &str| {
         let (roles, hash) = (vec![role.to_owned()], bcrypt::hash(name, 4).unwrap());
         let (name, password) = (name.to_owned().into(), hash.into());
-        Item { item: Some(Kind::User(authpb::User { name, password, roles, options: None })) }
+        Item::from(Kind::User(authpb::User { name, password, roles, options: None }))
     };
     let role = |name: &str| {
         let name = name.to_owned().into();
-        Item { item: Some(Kind::Role(authpb::Role { name, ..authpb::Role::default() })) }
+        Item::from(Kind::Role(authpb::Role { name, ..authpb::Role::default() }))
     };
     let items = vec![role("root"), role("guest"), user("root", "root"), user("alice", "guest")];
     let with_users = Head { auth_enabled: true, auth_revision: 5, ..head(1) };

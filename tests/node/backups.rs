@@ -81,7 +81,7 @@ async fn restore_too_much(members: &Members) {
         let (key, value) = (format!("r{revision}").into(), value.clone());
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Ok(vec![Item { item: Some(Kind::Change(change)) }])
+        Ok(vec![Item::from(Kind::Change(change))])
     };
     let head = Head { revision: KEYS as i64 + 1, bytes: RAW, ..Head::default() };
     let items = futures::stream::iter((2..=head.revision).map(item));

@@ -50,7 +50,7 @@ async fn has_event(members: &Members, at: usize, words: &str) {
 async fn restore_one_key(members: &Members) {
     let change =
         Change { revision: 2, create_revision: 2, version: 1, key: "saved".into(), ..Change::default() };
-    let items = futures::stream::iter([Ok(vec![Item { item: Some(Kind::Change(change)) }])]);
+    let items = futures::stream::iter([Ok(vec![Item::from(Kind::Change(change))])]);
     let head = Head { revision: 2, ..Head::default() };
     connection_to(members[0].node()).restore(head, None, items).await.unwrap();
 }

@@ -140,7 +140,7 @@ async fn a_member_at_its_quota_is_defragmented_saved_and_restored() {
         let value = harness::noise(VALUE_BYTES).into();
         let change =
             Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-        Ok(vec![Item { item: Some(Kind::Change(change)) }])
+        Ok(vec![Item::from(Kind::Change(change))])
     };
     let head = Head { revision: KEYS as i64 + 1, bytes: (KEYS * VALUE_BYTES) as u64, ..Head::default() };
     let connection = connection_to(members[0].node());

@@ -54,7 +54,7 @@ mod tests {
         }
 
         fn next(&mut self) -> Result<Option<Item>, BackupError> {
-            Ok(self.1.pop().map(|item| Item { item: Some(item) }))
+            Ok(self.1.pop().map(Item::from))
         }
     }
 

@@ -11,7 +11,8 @@ use crate::proto::content::{Item, item};
 pub fn item_of_limit(limit: &Limit) -> Item {
     let (key, range_end) = (limit.prefix.clone(), limit.most.encode());
     let key_permission = vec![authpb::Permission { key, range_end, ..authpb::Permission::default() }];
-    Item { item: Some(item::Item::Role(authpb::Role { name: Bytes::new(), key_permission })) }
+    let role = item::Item::Role(authpb::Role { name: Bytes::new(), key_permission });
+    Item { limit_name: limit.name.clone(), ..role.into() }
 }
 
 /// Returns the limit that an item stands for.
@@ -22,5 +23,6 @@ pub fn limit_of_item(item: &Item) -> Option<Limit> {
     Some(Limit {
         prefix: Bytes::copy_from_slice(&permission.key),
         most: Amount::decode(&permission.range_end)?,
+        name: item.limit_name.clone(),
     })
 }

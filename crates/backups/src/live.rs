@@ -121,9 +121,9 @@ mod tests {
     fn each_existing_key_comes_once_in_its_newest_form() {
         let change = |revision, key: &'static str, deleted| {
             let key = key.as_bytes().into();
-            Item { item: Some(Kind::Change(Change { revision, key, deleted, ..Change::default() })) }
+            Item::from(Kind::Change(Change { revision, key, deleted, ..Change::default() }))
         };
-        let lease = Item { item: Some(Kind::Lease(Lease { id: 7, ttl: 60 })) };
+        let lease = Item::from(Kind::Lease(Lease { id: 7, ttl: 60 }));
         let items = vec![
             lease.clone(),
             change(2, "a", false),

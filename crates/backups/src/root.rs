@@ -52,7 +52,7 @@ pub fn with_root(content: Box<dyn Content>, password: Bytes) -> Box<dyn Content>
     }
     let role = Role { name: ROOT.into(), key_permission: Vec::new() };
     let user = User { name: ROOT.into(), password, roles: vec![ROOT.into()], options: None };
-    let own = [Kind::Role(role), Kind::User(user)].map(|item| Item { item: Some(item) });
+    let own = [Kind::Role(role), Kind::User(user)].map(Item::from);
     let head = Head { auth_enabled: true, auth_revision: head.auth_revision.max(1) + 1, ..head };
     Box::new(WithRoot { content, head, later: None, own: own.into() })
 }

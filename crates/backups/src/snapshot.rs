@@ -34,7 +34,7 @@ pub fn head(saved: &SavedState, revision: i64, bytes: u64) -> Head {
 #[derive(Clone, Debug)]
 pub struct SmallItems {
     leases: std::vec::IntoIter<(i64, i64)>,
-    others: std::vec::IntoIter<item::Item>,
+    others: std::vec::IntoIter<Item>,
 }
 
 impl SmallItems {
@@ -43,8 +43,8 @@ impl SmallItems {
         let auth = &saved.auth;
         let roles = auth.roles().map(|name| item::Item::Role(role(auth, name)));
         let users = auth.users().filter_map(|name| Some(item::Item::User(user(name, auth.user(name)?))));
-        let limits = saved.limits.iter().filter_map(|limit| item_of_limit(limit).item);
-        let others = limits.chain(roles).chain(users).collect::<Vec<_>>().into_iter();
+        let limits = saved.limits.iter().map(item_of_limit);
+        let others = limits.chain(roles.chain(users).map(Item::from)).collect::<Vec<_>>().into_iter();
         Self { leases: saved.leases.into_iter(), others }
     }
 }
@@ -54,7 +54,7 @@ impl Iterator for SmallItems {
 
     fn next(&mut self) -> Option<Item> {
         let lease = self.leases.next().map(|(id, ttl)| item::Item::Lease(Lease { id, ttl }));
-        lease.or_else(|| self.others.next()).map(|item| Item { item: Some(item) })
+        lease.map(Item::from).or_else(|| self.others.next())
     }
 }
 
@@ -82,7 +82,7 @@ fn user(name: &str, user: &User) -> authpb::User {
 
 /// Returns a change of the history as an item.
 pub fn change(entry: Entry) -> Item {
-    Item { item: Some(item::Item::Change(bare_change(entry))) }
+    Item::from(item::Item::Change(bare_change(entry)))
 }
 
 /// Returns a change of the history as a message.

@@ -55,7 +55,7 @@ fn rewritten(head: &Head, items: &[item::Item]) -> Vec<u8> {
     let file = SimulatedFiles::new(1).open(Path::new("/new"), Open::Create).unwrap();
     let mut writer = etcd::Writer::new(file, head, Origin::default()).unwrap();
     for item in items {
-        writer.add(Item { item: Some(item.clone()) }).unwrap();
+        writer.add(Item::from(item.clone())).unwrap();
     }
     let (file, length) = writer.finish().unwrap();
     let mut bytes = vec![0; length as usize];
@@ -229,7 +229,7 @@ fn a_revision_that_was_raised_counts() {
 fn a_writer_refuses_items_out_of_order() {
     let file = SimulatedFiles::new(1).open(Path::new("/new"), Open::Create).unwrap();
     let mut writer = etcd::Writer::new(file, &Head::default(), Origin::default()).unwrap();
-    let mut add = |item| writer.add(Item { item: Some(item) });
+    let mut add = |item| writer.add(Item::from(item));
     let lease = |id| item::Item::Lease(Lease { id, ttl: 1 });
     let change = |revision| item::Item::Change(Change { revision, ..Change::default() });
     add(lease(7)).unwrap();
@@ -368,7 +368,7 @@ impl Content for Listed {
     }
 
     fn next(&mut self) -> Result<Option<Item>, BackupError> {
-        Ok(self.1.pop_front().map(|item| Item { item: Some(item) }))
+        Ok(self.1.pop_front().map(Item::from))
     }
 }
 

@@ -188,13 +188,13 @@ groups:
           description: At the quota, all members refuse writes that grow the store. Compact and run `setstone defrag`, or raise --quota-backend-bytes. With --compact-near-quota the members compact by themselves, and only live data fills the store; watchers that are far behind must then read again.
       - alert: SetstonePrefixLimitNearlyUsed
         # Fires when a prefix exceeds 90 % of its limit.
-        expr: max by (namespace, job) (setstone_prefix_limit_used_ratio) > 0.9
+        expr: max by (namespace, job, limit) (setstone_prefix_limit_used_ratio) > 0.9
         for: 5m
         labels:
           severity: warning
         annotations:
           runbook: docs/sharing.md#limit-a-prefix
-          summary: A prefix in {{ $labels.job }} has used {{ $value | humanizePercentage }} of its limit.
+          summary: A prefix in {{ $labels.job }} has used {{ $value | humanizePercentage }} of its limit{{ with $labels.limit }} {{ . }}{{ end }}.
           description: At its limit, writes that grow the prefix fail. `setstone limit list` names it, and `setstone du` shows what fills it.
       - alert: SetstoneManyLeases
         # Fires when the cluster has half of the 1,000,000 leases that it may have.

@@ -13,8 +13,9 @@ use crate::limits;
 use crate::mvcc::State;
 use crate::mvcc::auth::By;
 use crate::mvcc::command::Command;
-use crate::mvcc::prefix_limits::{Amount, Limit, LimitCommand};
+use crate::mvcc::prefix_limits::{Amount, LIMIT_NAMES_LEVEL, Limit, LimitCommand};
 use crate::mvcc::usage::{Usage, UsageQuery, UsageRow};
+use crate::proto::etcdserverpb::ResponseHeader;
 use crate::proto::sharing as pb;
 use crate::transport::unread::Answers;
 use crate::transport::{Failure, grpc};
@@ -78,13 +79,14 @@ fn row(UsageRow { name, is_prefix, usage }: UsageRow) -> pb::UsageRow {
     pb::UsageRow { name: name.into(), is_prefix, keys, live_bytes, history_bytes, revisions }
 }
 
-fn limit((Limit { prefix, most }, used): &(Limit, Amount)) -> pb::Limit {
+fn limit((Limit { prefix, most, name }, used): &(Limit, Amount)) -> pb::Limit {
     pb::Limit {
         prefix: prefix.clone(),
         max_keys: most.keys,
         max_bytes: most.bytes,
         keys: used.keys,
         bytes: used.bytes,
+        name: name.clone(),
     }
 }
 
@@ -102,9 +104,23 @@ pub(in crate::api) async fn set_limit(
     caller: &Caller,
     request: pb::SetLimitRequest,
 ) -> Result<Bytes, Failure> {
-    let pb::SetLimitRequest { prefix, max_keys: keys, max_bytes: bytes } = request;
-    let new = Limit { prefix: prefix.clone(), most: Amount { keys, bytes } };
+    let pb::SetLimitRequest { prefix, max_keys: keys, max_bytes: bytes, name } = request;
+    let keeps_name = name.is_none();
+    let mut new =
+        Limit { prefix: prefix.clone(), most: Amount { keys, bytes }, name: name.unwrap_or_default() };
     new.check().map_err(invalid)?;
+    let look =
+        |state: &State| (state.cluster().level, state.limits().get(&prefix).map(|old| old.name.clone()));
+    let (level, present_name) = permission::read(api, caller, may_administer, look).await?;
+    if keeps_name {
+        new.name = present_name.unwrap_or_default();
+    }
+    if !new.name.is_empty() && level < LIMIT_NAMES_LEVEL {
+        return Err(invalid(format!(
+            "the name of a limit needs {LIMIT_NAMES_LEVEL}, and the cluster is at {level}; leave the name out, or \
+             finish the upgrade and wait for --level-delay"
+        )));
+    }
     change(api, caller, LimitCommand::Set(new), &prefix).await
 }
 
@@ -114,6 +130,7 @@ pub(in crate::api) async fn remove_limit(
     caller: &Caller,
     prefix: Bytes,
 ) -> Result<Bytes, Failure> {
+    permission::read(api, caller, may_administer, |_| ()).await?;
     change(api, caller, LimitCommand::Remove(prefix.clone()), &prefix).await
 }
 
@@ -123,11 +140,16 @@ async fn change(
     command: LimitCommand,
     prefix: &[u8],
 ) -> Result<Bytes, Failure> {
-    permission::read(api, caller, may_administer, |_| ()).await?;
     let header = Some(kv::propose(api, caller, Command::Limit(command)).await?.0);
     let mut limits = Vec::new();
     api.store.look(&mut |state| limits.extend(state.limits().of_key(prefix).map(limit)));
-    Ok(grpc::encode(&pb::LimitsResponse { header, limits, compacts_near_quota: api.compacts_near_quota }))
+    Ok(grpc::encode(&response(api, header, limits)))
+}
+
+fn response(api: &Context, header: Option<ResponseHeader>, limits: Vec<pb::Limit>) -> pb::LimitsResponse {
+    let mut takes_names = false;
+    api.store.look(&mut |state| takes_names = state.cluster().level >= LIMIT_NAMES_LEVEL);
+    pb::LimitsResponse { header, limits, compacts_near_quota: api.compacts_near_quota, takes_names }
 }
 
 fn may_administer(state: &State, by: By<'_>) -> Result<(), crate::mvcc::command::Refusal> {
@@ -143,10 +165,5 @@ pub(in crate::api) async fn list_limits(
     let limits =
         permission::read(api, caller, may_administer, |state| state.limits().iter().map(limit).collect())
             .await?;
-    let response = pb::LimitsResponse {
-        header: Some(api.header_now()),
-        limits,
-        compacts_near_quota: api.compacts_near_quota,
-    };
-    Ok(answers.count(grpc::encode(&response)))
+    Ok(answers.count(grpc::encode(&response(api, Some(api.header_now()), limits))))
 }

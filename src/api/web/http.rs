@@ -432,8 +432,8 @@ fn refresh(api: &Context) {
         ..ClusterView::default()
     };
     api.store.look(&mut |state| {
-        let used = state.limits().iter().map(|(limit, used)| limit.fraction(*used));
-        metrics.sharing.limit_used.set(used.fold(0.0, f64::max));
+        let used = state.limits().iter().map(|(limit, used)| (&*limit.name, limit.fraction(*used)));
+        metrics.sharing.limit_used.set(used);
         view.desired = state.cluster().desired.map(|range| range.size);
         view.auth_revision = state.auth().revision();
     });

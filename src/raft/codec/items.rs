@@ -76,7 +76,7 @@ pub(crate) fn item_to_content(item: RestoreItem) -> content::Item {
         }
         RestoreItem::Change(change) => Kind::Change(bare_change(change)),
     };
-    content::Item { item: Some(kind) }
+    content::Item::from(kind)
 }
 
 #[cfg(test)]
@@ -87,7 +87,12 @@ mod tests {
 
     #[test]
     fn a_limit_keeps_its_released_bytes_and_digest() {
-        let limit = RestoreItem::Limit(Limit { prefix: "a/".into(), most: Amount { keys: 2, bytes: 259 } });
+        let most = Amount { keys: 2, bytes: 259 };
+        let with = |name: &str| RestoreItem::Limit(Limit { prefix: "a/".into(), most, name: name.into() });
+        let limit = with("");
+        assert_eq!(item_to_content(with("pay")).item, item_to_content(limit.clone()).item);
+        assert_eq!(digest(7, &with("pay")), digest(7, &limit));
+        assert_eq!(item_from_content(item_to_content(with("pay"))).unwrap(), with("pay"));
         let range_end = Bytes::from_static(&[0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0, 0, 1, 3]);
         let permission = Permission { access: Access::Read, key: "a/".into(), range_end };
         let released = RestoreItem::Role(String::new(), vec![permission.clone()]);

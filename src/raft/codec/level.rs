@@ -7,6 +7,7 @@ use crate::mvcc::cluster::ClusterCommand;
 use crate::mvcc::command::Command;
 use crate::mvcc::conditions::{ConditionChange, POSITIONS_LEVEL};
 use crate::mvcc::lease::LeaseCommand;
+use crate::mvcc::prefix_limits::{LIMIT_NAMES_LEVEL, LimitCommand};
 use crate::mvcc::restore::RestoreCommand;
 use crate::mvcc::role::PURPOSE_LEVEL;
 
@@ -14,6 +15,7 @@ use crate::mvcc::role::PURPOSE_LEVEL;
 pub(crate) fn of(command: &Command) -> Level {
     match command {
         Command::Auth(AuthCommand::EnableWithRoot { .. }) => ROOT_USER_LEVEL,
+        Command::Limit(LimitCommand::Set(limit)) if !limit.name.is_empty() => LIMIT_NAMES_LEVEL,
         Command::Restore(RestoreCommand::Role { change, .. }) if change.records_purpose() => PURPOSE_LEVEL,
         Command::Cluster(ClusterCommand::Condition(change, _))
             if matches!(**change, ConditionChange::Position(..)) =>

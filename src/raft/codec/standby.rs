@@ -88,7 +88,8 @@ pub(crate) fn portion_to_wire(portion: Portion) -> pb::Portion {
     } = portion;
     let Repeat { source, leases: named, changes, ended_leases: ended, compacted } = repeat;
     let leases = |all: BTreeMap<i64, i64>| all.into_iter().map(|(id, ttl)| Lease { id, ttl }).collect();
-    let limit = |Limit { prefix, most: Amount { keys, bytes } }| changes::Limit { prefix, keys, bytes };
+    let limit =
+        |Limit { prefix, most: Amount { keys, bytes }, name }| changes::Limit { prefix, keys, bytes, name };
     let rest = changes::Rest {
         is_whole: has_all_leases,
         granted: leases(granted),
@@ -116,7 +117,8 @@ pub(crate) fn portion_from_wire(wire: pb::Portion) -> Result<Portion, CodecError
     let changes::Piece { changes, named, rest, .. } = piece.unwrap_or_default();
     let changes::Rest { is_whole, granted, ended, users, limits } = rest.unwrap_or_default();
     let leases = |all: Vec<Lease>| all.into_iter().map(|lease| (lease.id, lease.ttl)).collect();
-    let limit = |changes::Limit { prefix, keys, bytes }| Limit { prefix, most: Amount { keys, bytes } };
+    let limit =
+        |changes::Limit { prefix, keys, bytes, name }| Limit { prefix, most: Amount { keys, bytes }, name };
     let changes = changes.into_iter().map(change_from_content).collect();
     Ok(Portion {
         cursor,

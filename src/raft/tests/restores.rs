@@ -29,7 +29,7 @@ fn item(number: usize) -> Item {
     let revision = number as i64 + 2;
     let (key, value) = (format!("k{number:04}").into(), Bytes::from(vec![b'n'; 1 << 10]));
     let change = Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-    Item { item: Some(Kind::Change(change)) }
+    Item::from(Kind::Change(change))
 }
 
 type Items = mpsc::Sender<Result<Item, Error>>;

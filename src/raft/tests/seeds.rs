@@ -27,7 +27,7 @@ fn item(number: i64) -> Item {
     let revision = number + 2;
     let (key, value) = (format!("k{number:03}").into(), Bytes::from(vec![b'n'; 1 << (10 + number % 3)]));
     let change = Change { revision, create_revision: revision, version: 1, key, value, ..Change::default() };
-    Item { item: Some(Kind::Change(change)) }
+    Item::from(Kind::Change(change))
 }
 
 /// Returns all items, each with a value of so many random bytes and zeros.

@@ -53,7 +53,7 @@ fn change(event: WatchEvent, sub: i64) -> Change {
 
 /// Returns an item with a change.
 pub(super) fn item(change: Change) -> Item {
-    Item { item: Some(item::Item::Change(change)) }
+    Item::from(item::Item::Change(change))
 }
 
 #[cfg(test)]

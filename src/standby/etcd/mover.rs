@@ -350,7 +350,7 @@ impl Mover {
         changes: Vec<Change>,
         repeat: Repeat,
     ) -> Result<Option<End>, Error> {
-        let lease = |(id, ttl)| Item { item: Some(Kind::Lease(Lease { id, ttl })) };
+        let lease = |(id, ttl)| Item::from(Kind::Lease(Lease { id, ttl }));
         let items = leases.into_iter().map(lease).chain(changes.into_iter().map(item)).collect();
         let result = self.to.remote().repeat(Repeat { source: self.source, items, ..repeat }).await;
         let Err(error) = result else { return Ok(None) };

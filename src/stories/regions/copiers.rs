@@ -38,7 +38,8 @@ async fn change(source: &Region, number: u64) {
             .await
             .map(drop),
         10 => {
-            let request = SetLimitRequest { prefix, max_keys: 100 + id as u64, max_bytes: 0 };
+            let request =
+                SetLimitRequest { prefix, max_keys: 100 + id as u64, max_bytes: 0, name: Some(name) };
             internal::call(&client, "/setstone.sharing.v1.Sharing/SetLimit", true, request).await
         }
         _ => {

@@ -236,7 +236,7 @@ async fn not_with_what_a_restore_brings_into_an_open_cluster() {
         Connection::new(Endpoint::list(&address.to_string()).unwrap()[0].clone(), &Options::default());
     let restore = async |auth_enabled, kinds: Vec<Kind>| {
         let head = Head { revision: 2, bytes: 1, auth_enabled, auth_revision: 5, ..Head::default() };
-        let items = kinds.into_iter().map(|kind| Item { item: Some(kind) }).collect();
+        let items = kinds.into_iter().map(Item::from).collect();
         connection.restore(head, None, futures::stream::iter([Ok(items)])).await.unwrap();
     };
     restore(false, vec![change("public")]).await;

@@ -10,6 +10,8 @@ pub(super) const AUTH: &[u8] = b"auth";
 pub(super) const META: &[u8] = b"meta";
 /// The limits of prefixes, if there are any. The bucket is our own: etcd keeps it, and does not read it.
 pub(super) const LIMITS: &[u8] = b"setstoneLimits";
+/// The names of limits by prefix, if there are any. They have their own bucket, which Setstone 0.8.0 ignores.
+pub(super) const LIMIT_NAMES: &[u8] = b"setstoneLimitNames";
 /// Buckets that hold the content. Every etcd since 3.0 creates them at its first start (`mvcc.NewStore`,
 /// `lease.NewLessor`, `auth.NewAuthStore`), also if they stay empty.
 pub(super) const OF_CONTENT: [&[u8]; 6] = [KEY, META, LEASE, AUTH, USERS, ROLES];

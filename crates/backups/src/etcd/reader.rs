@@ -16,7 +16,7 @@ use crate::proto::content::{Change, Head, Item, Lease, item};
 use crate::proto::mvccpb::KeyValue;
 use crate::proto::{authpb, content};
 use crate::storage::snapshot::{length_without_digest, verify_digest};
-use crate::{BackupError, Content, item_of_limit, wire};
+use crate::{BackupError, Content, item_of_limit, limits, wire};
 
 type Result<T> = std::result::Result<T, BackupError>;
 
@@ -48,6 +48,8 @@ pub struct Reader {
     /// The buckets that were not read to their end, in the order of the items.
     parts: VecDeque<(Kind, Cursor)>,
     /// Keeps a stopped member from starting while its file is read.
+    /// The names of the limits that are not read yet, by prefix.
+    limit_names: BTreeMap<Vec<u8>, String>,
     _lock: Option<Box<dyn Lock>>,
 }
 
@@ -231,7 +233,7 @@ impl Reader {
         if let Some(limits) = database.read(keys::LIMITS)? {
             parts.insert(1, (Kind::Limit, limits));
         }
-        Ok(Self { head, parts, _lock: lock })
+        Ok(Self { head, parts, limit_names: limit_names(database)?, _lock: lock })
     }
 }
 
@@ -247,11 +249,26 @@ impl Content for Reader {
                 continue;
             };
             if let Some(item) = read(*kind, &key, value, self.head.revision)? {
-                return Ok(Some(Item { item: Some(item) }));
+                let name = matches!(kind, Kind::Limit).then(|| self.limit_names.remove(&key[..])).flatten();
+                return Ok(Some(Item { limit_name: name.unwrap_or_default(), ..item.into() }));
             }
         }
         Ok(None)
     }
+}
+
+fn limit_names(database: &Database) -> Result<BTreeMap<Vec<u8>, String>> {
+    let mut names = BTreeMap::new();
+    let Some(mut cursor) = database.read(keys::LIMIT_NAMES)? else { return Ok(names) };
+    while let Some((prefix, name)) = cursor.next_pair()? {
+        if names.len() >= limits::LIMITED_PREFIXES || prefix.len() > limits::LIMITED_PREFIX_BYTES {
+            return Err(damaged("the names of limits exceed what a store can have"));
+        }
+        let name = str::from_utf8(&name).map_err(damaged)?;
+        limits::check_limit_name(name).map_err(damaged)?;
+        names.insert(prefix.to_vec(), name.to_owned());
+    }
+    Ok(names)
 }
 
 pub(crate) fn revision(key: &[u8]) -> Result<RevisionKey> {
@@ -270,7 +287,7 @@ fn read(kind: Kind, key: &Bytes, value: Bytes, newest: i64) -> Result<Option<ite
         }
         Kind::Limit => {
             let most = Amount::decode(&value).ok_or_else(|| damaged("a limit has the wrong length"))?;
-            return Ok(item_of_limit(&Limit { prefix: key.to_vec().into(), most }).item);
+            return Ok(item_of_limit(&Limit { prefix: key.to_vec().into(), most, name: String::new() }).item);
         }
         Kind::Role => {
             let authpb::Role { name, key_permission } = authpb::Role::decode(value).map_err(damaged)?;

@@ -94,7 +94,7 @@ impl Writer {
     fn write_leases(&mut self) -> Result<()> {
         let mut leases = std::mem::take(&mut self.leases);
         leases.retain(|lease| !self.notes.contains(&lease.id));
-        leases.into_iter().try_for_each(|lease| self.write(Item { item: Some(item::Item::Lease(lease)) }))
+        leases.into_iter().try_for_each(|lease| self.write(Item::from(item::Item::Lease(lease))))
     }
 
     /// Completes the file. Returns it with its length in bytes.
@@ -114,13 +114,16 @@ pub struct Encoder {
     empty: Vec<&'static [u8]>,
     /// Buffer for the fields around the value of a change.
     fields: Vec<u8>,
+    /// The prefixes of limits that have a name, each with it. Their bucket comes last.
+    limit_names: Vec<(Vec<u8>, String)>,
 }
 
 impl Encoder {
     /// Starts a database.
     pub fn new(pass: Pass, head: &Head, origin: Origin) -> Result<Self> {
         let empty = vec![keys::LEASE, keys::ROLES, keys::USERS, keys::KEY];
-        let mut new = Self { layout: Layout::new(pass)?, bucket: &[], empty, fields: Vec::new() };
+        let layout = Layout::new(pass)?;
+        let mut new = Self { layout, bucket: &[], empty, fields: Vec::new(), limit_names: Vec::new() };
         new.put(keys::AUTH, keys::AUTH_ENABLED, &[u8::from(head.auth_enabled)])?;
         new.put(keys::AUTH, keys::AUTH_REVISION, &head.auth_revision.to_be_bytes())?;
         let compacted = |main: i64| RevisionKey { main, sub: 0, deleted: false }.encode();
@@ -140,6 +143,9 @@ impl Encoder {
     /// Adds an item.
     pub fn add(&mut self, item: Item) -> Result<()> {
         if let Some(limit) = limit_of_item(&item) {
+            if !limit.name.is_empty() {
+                self.limit_names.push((limit.prefix.to_vec(), limit.name));
+            }
             return self.put(keys::LIMITS, &limit.prefix, &limit.most.encode());
         }
         match item.item {
@@ -197,8 +203,11 @@ impl Encoder {
         Ok(())
     }
 
-    /// Adds the buckets without items, and returns the layout.
+    /// Adds the names of limits and the buckets without items, and returns the layout.
     pub fn finish(mut self) -> Result<Layout> {
+        for (prefix, name) in std::mem::take(&mut self.limit_names) {
+            self.put(keys::LIMIT_NAMES, &prefix, name.as_bytes())?;
+        }
         for bucket in self.empty.into_iter().chain(keys::OF_MEMBERS) {
             self.layout.bucket(bucket)?;
         }

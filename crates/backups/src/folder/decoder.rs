@@ -273,7 +273,7 @@ impl Decoder {
         let all = self.small.limits.get_or_insert_default();
         for read in Limits::decode(field).map_err(|error| error.to_string())?.limits {
             let most = Amount { keys: read.keys, bytes: read.bytes };
-            let limit = Limit { prefix: Bytes::copy_from_slice(&read.prefix), most };
+            let limit = Limit { prefix: Bytes::copy_from_slice(&read.prefix), most, name: read.name };
             limit.check()?;
             all.push(limit);
         }

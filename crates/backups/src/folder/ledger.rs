@@ -16,7 +16,8 @@ pub struct Ledger {
     newest: Granted,
     /// Auth revision and whether authentication is enabled; `None` before the first look.
     users: Option<(u64, bool)>,
-    limits: Tally,
+    /// The tallies of the limits, and of their names.
+    limits: (Tally, Tally),
 }
 
 impl Ledger {
@@ -47,12 +48,14 @@ impl Ledger {
             revision: auth.revision(),
             items: SmallItems::new(SavedState { auth: auth.clone(), ..SavedState::default() }).collect(),
         });
-        let known = std::mem::replace(&mut self.limits, state.limits().tally());
+        let tallies = (state.limits().tally(), state.limits().tally_of_names());
+        let known = std::mem::replace(&mut self.limits, tallies);
         let has_changed = if is_whole { !state.limits().is_empty() } else { known != self.limits };
         let limits = state.limits().iter().map(|(limit, _)| Limit {
             prefix: limit.prefix.clone(),
             keys: limit.most.keys,
             bytes: limit.most.bytes,
+            name: limit.name.clone(),
         });
         let limits = has_changed.then(|| Limits { limits: limits.collect() });
         (

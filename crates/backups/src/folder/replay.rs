@@ -105,7 +105,7 @@ impl Sum {
         for (id, ttl) in &self.named {
             all.entry(*id as u64).or_insert(*ttl);
         }
-        all.into_iter().map(|(id, ttl)| Item { item: Some(Kind::Lease(Lease { id: id as i64, ttl })) })
+        all.into_iter().map(|(id, ttl)| Item::from(Kind::Lease(Lease { id: id as i64, ttl })))
     }
 }
 
@@ -124,10 +124,10 @@ impl Later {
     pub(super) fn after(&self, mut backup: Box<dyn Content>) -> Result<Box<dyn Content>, BackupError> {
         let (mut leases, mut users) = (Vec::new(), Vec::new());
         let first = loop {
-            match backup.next()?.map(|item| item.item) {
-                Some(Some(Kind::Lease(lease))) => leases.push(lease),
-                Some(Some(Kind::Change(change))) => break Some(change),
-                Some(item) => users.push(Item { item }),
+            match backup.next()? {
+                Some(Item { item: Some(Kind::Lease(lease)), .. }) => leases.push(lease),
+                Some(Item { item: Some(Kind::Change(change)), .. }) => break Some(change),
+                Some(item) => users.push(item),
                 None => break None,
             }
         };
@@ -172,10 +172,10 @@ struct Backup {
 impl Backup {
     fn next(&mut self) -> Result<Option<Item>, BackupError> {
         let item = match self.first.take() {
-            Some(change) => Some(Item { item: Some(Kind::Change(change)) }),
+            Some(change) => Some(Item::from(Kind::Change(change))),
             None => self.content.next()?,
         };
-        if let Some(Item { item: Some(Kind::Change(change)) }) = &item
+        if let Some(Item { item: Some(Kind::Change(change)), .. }) = &item
             && change.revision == self.revision
         {
             self.mark = add_to_mark(self.mark, change);
@@ -235,7 +235,7 @@ impl Content for Replayed {
         }
         loop {
             if let Some(change) = self.changes.next() {
-                return Ok(Some(Item { item: Some(Kind::Change(change)) }));
+                return Ok(Some(Item::from(Kind::Change(change))));
             }
             let Some(portion) = self.portions.next() else { return Ok(None) };
             let bytes = self.file.read(portion)?;

@@ -46,3 +46,9 @@ mod generated {
 pub use generated::setstone::content::v1 as content;
 pub use generated::setstone::v1 as client;
 pub use generated::{authpb, etcdserverpb, mvccpb, setstone, v3lockpb};
+
+impl From<content::item::Item> for content::Item {
+    fn from(item: content::item::Item) -> Self {
+        Self { item: Some(item), limit_name: String::new() }
+    }
+}

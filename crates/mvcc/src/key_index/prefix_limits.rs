@@ -8,8 +8,12 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
+use crate::identity::Level;
 use crate::limits;
 use crate::records::tally::Tally;
+
+/// The first level at which a limit has a name.
+pub const LIMIT_NAMES_LEVEL: Level = Level(7);
 
 /// A number of keys, and the size of these keys with their raw values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,9 +57,19 @@ pub struct Limit {
     pub prefix: Bytes,
     /// The maximum. A number that is 0 has none.
     pub most: Amount,
+    /// The label of its metrics; empty for none. Limits may share one. No digest includes it, so a standby that has
+    /// dropped it still equals its source.
+    pub name: String,
 }
 
 impl Limit {
+    /// Returns a copy as a cluster at `level` stores it. Older members ignore the name in an entry, so all must drop it.
+    pub(crate) fn at_level(&self, level: Level) -> Self {
+        let name = if level >= LIMIT_NAMES_LEVEL { self.name.clone() } else { String::new() };
+        // A slice would keep all of the log entry in memory.
+        Self { prefix: Bytes::copy_from_slice(&self.prefix), most: self.most, name }
+    }
+
     /// Checks the form of a limit.
     pub fn check(&self) -> Result<(), String> {
         let (length, most) = (self.prefix.len(), limits::LIMITED_PREFIX_BYTES);
@@ -65,7 +79,7 @@ impl Limit {
         if self.most == Amount::default() {
             return Err("a limit needs a number of bytes or keys above 0".into());
         }
-        Ok(())
+        limits::check_limit_name(&self.name)
     }
 
     /// Returns the larger of the two fractions of the limit that `used` takes.
@@ -89,6 +103,10 @@ impl Limit {
     pub(crate) fn tally(&self) -> Tally {
         Tally::of(&[self.most.keys as i64, self.most.bytes as i64], &[&self.prefix])
     }
+
+    fn tally_of_name(&self) -> Tally {
+        Tally::of(&[], &[&self.prefix, self.name.as_bytes()])
+    }
 }
 
 /// A change of the limits.
@@ -108,6 +126,7 @@ pub(crate) type TouchedLimits = BTreeMap<Bytes, bool>;
 pub struct PrefixLimits {
     all: BTreeMap<Bytes, (Limit, Amount)>,
     tally: Tally,
+    tally_of_names: Tally,
 }
 
 impl PrefixLimits {
@@ -121,7 +140,7 @@ impl PrefixLimits {
     }
 
     /// Returns the limit of exactly this prefix.
-    pub(crate) fn get(&self, prefix: &[u8]) -> Option<&Limit> {
+    pub fn get(&self, prefix: &[u8]) -> Option<&Limit> {
         self.all.get(prefix).map(|(limit, _)| limit)
     }
 
@@ -138,9 +157,14 @@ impl PrefixLimits {
         self.of_key(prefix).into_iter().chain(below)
     }
 
-    /// Returns the tally of the limits, without their use.
+    /// Returns the tally of the limits, without their use and their names.
     pub fn tally(&self) -> Tally {
         self.tally
+    }
+
+    /// Returns a tally that changes with any name.
+    pub fn tally_of_names(&self) -> Tally {
+        self.tally_of_names
     }
 
     /// Checks that a limit may be set.
@@ -162,6 +186,7 @@ impl PrefixLimits {
     /// Adds the limit of a prefix that has none.
     pub(crate) fn insert(&mut self, limit: Limit, used: Amount) {
         self.tally += limit.tally();
+        self.tally_of_names += limit.tally_of_name();
         self.all.insert(limit.prefix.clone(), (limit, used));
     }
 
@@ -169,6 +194,7 @@ impl PrefixLimits {
     pub(crate) fn remove(&mut self, prefix: &[u8]) -> Option<Amount> {
         let (limit, used) = self.all.remove(prefix)?;
         self.tally -= limit.tally();
+        self.tally_of_names -= limit.tally_of_name();
         Some(used)
     }
 

@@ -51,7 +51,11 @@ pub(crate) fn lease(id: i64, lease: &Lease) -> (Bytes, Bytes) {
 }
 
 pub(crate) fn limit(limit: &Limit) -> (Bytes, Bytes) {
-    item(&layout::limit_key(&limit.prefix), &[limit.most.keys, limit.most.bytes])
+    sealed::item(
+        &layout::limit_key(&limit.prefix),
+        &[limit.most.keys, limit.most.bytes],
+        limit.name.as_bytes(),
+    )
 }
 
 pub(crate) fn desired(range: OrdinalRange) -> (Bytes, Bytes) {
@@ -209,11 +213,7 @@ fn read_one_of_many(key: &[u8], body: &[u8]) -> Result<Item, Damage> {
         return Ok(Item::Lease(id, read_lease(body)?));
     }
     if let Some(prefix) = key.strip_prefix(layout::LIMIT) {
-        let [keys, bytes] = numbers(body)?;
-        return Ok(Item::Limit(Limit {
-            prefix: Bytes::copy_from_slice(prefix),
-            most: Amount { keys, bytes },
-        }));
+        return Ok(Item::Limit(read_limit(prefix, body)?));
     }
     if let Some(kept) = layout::alarm(key) {
         let [] = numbers::<0>(body)?;
@@ -235,6 +235,13 @@ fn read_lease(body: &[u8]) -> Result<Lease, Damage> {
     let granted = Granted { index, position: u32::try_from(position).map_err(|_| Damage::Number)? };
     let seconds = |number: u64| i64::try_from(number).map_err(|_| Damage::Number);
     Ok(Lease::new(granted, seconds(ttl)?, seconds(remaining)?))
+}
+
+fn read_limit(prefix: &[u8], body: &[u8]) -> Result<Limit, Damage> {
+    let (head, name) = body.split_first_chunk::<16>().ok_or(Damage::Truncated)?;
+    let [keys, bytes] = numbers(head)?;
+    let name = std::str::from_utf8(name).map_err(|_| Damage::Text)?.to_owned();
+    Ok(Limit { prefix: Bytes::copy_from_slice(prefix), most: Amount { keys, bytes }, name })
 }
 
 fn read_timeline(body: &[u8]) -> Result<Timeline, Damage> {

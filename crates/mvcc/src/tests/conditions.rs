@@ -287,8 +287,11 @@ fn a_portion_that_is_late_or_unsound_changes_nothing() {
     for portion in [grant(0, 1), grant(1, 2), grant(1, 2)] {
         take(&mut store, portion).unwrap();
     }
-    let nested =
-        ["a", "ab"].map(|prefix| Limit { prefix: prefix.into(), most: Amount { keys: 1, bytes: 0 } });
+    let nested = ["a", "ab"].map(|prefix| Limit {
+        prefix: prefix.into(),
+        most: Amount { keys: 1, bytes: 0 },
+        name: String::new(),
+    });
     let rootless = Accounts { enabled: true, ..Accounts::default() };
     for (portion, refusal) in [
         (grant(0, 1), Refusal::NotFollowing),

@@ -7,14 +7,20 @@ use super::generators::{command, row, row_deletion};
 use super::model::Model;
 use super::restores::{copied, restore_all};
 use super::*;
+use crate::cluster_state::cluster::{ClusterCommand, ClusterEvent};
 use crate::command::{Txn, TxnOp};
+use crate::identity::Level;
 use crate::key_index::prefix_limits::{Amount, Limit, LimitCommand};
 use crate::lease::Granted;
 use crate::restore::RestoreMode;
 use crate::space::usage::{Usage, UsageQuery, UsageReport, UsageWalk};
 
 pub(super) fn limit(prefix: &str, keys: u64, bytes: u64) -> Command {
-    Command::Limit(LimitCommand::Set(Limit { prefix: text(prefix), most: Amount { keys, bytes } }))
+    named_limit(prefix, Amount { keys, bytes }, "")
+}
+
+fn named_limit(prefix: &str, most: Amount, name: &str) -> Command {
+    Command::Limit(LimitCommand::Set(Limit { prefix: text(prefix), most, name: name.into() }))
 }
 
 fn query(prefix: &str, separator: &str, depth: usize) -> UsageQuery {
@@ -47,7 +53,7 @@ impl Pair {
     /// Returns whether the model expects a command to succeed, to fail, or to meet a limit.
     fn expect(&mut self, command: &Command, at: Granted) -> &'static str {
         match command {
-            Command::Limit(LimitCommand::Set(Limit { prefix, most })) => {
+            Command::Limit(LimitCommand::Set(Limit { prefix, most, .. })) => {
                 let nests = |other: &Bytes| {
                     other != prefix && (other.starts_with(prefix) || prefix.starts_with(other))
                 };
@@ -230,6 +236,34 @@ fn a_prefix_above_its_limit_takes_whatever_does_not_grow_it() {
     assert_eq!(run(put("a/1", "54321")), Ok(()));
     assert_eq!(run(txn([put("a/4", "1234567"), delete("a/1", "a/3"), delete("a/2", "a/3")])), Ok(()));
     assert_eq!(keys(&store.range(&range("\0", "\0")).unwrap()), ["a/3", "a/4"]);
+}
+
+#[test]
+fn a_name_is_stored_from_level_7_and_changes_no_digest() {
+    let at = |level| {
+        let mut store = Store::default();
+        let event = ClusterEvent { id: 1, at_millis: 0, source: String::new(), text: String::new() };
+        store.one(Command::Cluster(ClusterCommand::RaiseLevel { level: Level(level), event })).unwrap();
+        store
+    };
+    let name = |store: &mut Store| {
+        store.reload();
+        store.state.limits().get(b"a/").unwrap().name.clone()
+    };
+    let most = Amount { keys: 1, bytes: 0 };
+    let mut source = at(7);
+    source.one(named_limit("a/", most, "pay")).unwrap();
+    let refused = source.apply([named_limit("a/", most, "p\"y")]).replies.remove(0);
+    assert!(matches!(refused, Err(Rejection::Invalid(_))));
+    for (level, expected) in [(6, ""), (7, "pay")] {
+        let mut set = at(level);
+        set.one(named_limit("a/", most, "pay")).unwrap();
+        assert_eq!(name(&mut set), expected);
+        let mut restored = at(level);
+        restore_all(&mut restored, &source, RestoreMode::Rewrite).unwrap();
+        assert_eq!(name(&mut restored), expected);
+        assert_eq!(restored.state.limits().tally(), source.state.limits().tally());
+    }
 }
 
 #[test]

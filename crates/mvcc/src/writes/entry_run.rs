@@ -129,8 +129,9 @@ impl EntryRun<'_> {
         let was_there = index.limits().get(&prefix).is_some();
         match command {
             LimitCommand::Set(limit) => {
-                index.limits().check_new(limit)?;
-                index.set_limit(Limit { prefix: prefix.clone(), most: limit.most });
+                let limit = limit.at_level(self.state.cluster.level);
+                index.limits().check_new(&limit)?;
+                index.set_limit(limit);
             }
             LimitCommand::Remove(_) if index.remove_limit(&prefix) => {}
             LimitCommand::Remove(_) => return Err("the prefix has no limit".into()),

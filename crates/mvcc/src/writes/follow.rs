@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::entry_run::EntryRun;
 use crate::cluster_state::role::Role;
+use crate::identity::Level;
 use crate::key_index::prefix_limits::{Amount, Limit, LimitCommand, PrefixLimits};
 use crate::lease::Granted;
 use crate::limits;
@@ -42,13 +43,13 @@ fn check(state: &State, granted: &BTreeMap<i64, i64>, changes: &[Change]) -> Res
 }
 
 /// Checks that one store can have all these limits.
-fn check_limits(limits: &[Limit]) -> Result<(), Refusal> {
+fn check_limits(limits: &[Limit], level: Level) -> Result<(), Refusal> {
     let mut all = PrefixLimits::default();
-    for limit in limits {
-        if all.get(&limit.prefix).is_some() || all.check_new(limit).is_err() {
+    for limit in limits.iter().map(|limit| limit.at_level(level)) {
+        if all.get(&limit.prefix).is_some() || all.check_new(&limit).is_err() {
             return Err(Refusal::RestoreDamaged);
         }
-        all.insert(limit.clone(), Amount::default());
+        all.insert(limit, Amount::default());
     }
     Ok(())
 }
@@ -82,7 +83,7 @@ impl EntryRun<'_> {
             return Err(Refusal::NotFollowing);
         }
         portion.accounts.iter().try_for_each(crate::auth::Accounts::check)?;
-        portion.limits.as_deref().map_or(Ok(()), check_limits)?;
+        portion.limits.as_deref().map_or(Ok(()), |all| check_limits(all, self.state.cluster.level))?;
         // The source limits its leases. Here, ended ones stay until the end of a backlog.
         self.state.leases.check_adoption(&portion.granted, usize::MAX)?;
         self.add_changes(&portion.repeat, usize::MAX)?;
@@ -120,12 +121,10 @@ impl EntryRun<'_> {
             let (ours, kept) =
                 (self.state.limits(), theirs.iter().map(|limit| &limit.prefix).collect::<BTreeSet<_>>());
             let removed = ours.iter().map(|(limit, _)| &limit.prefix).filter(|prefix| !kept.contains(prefix));
-            let set = theirs.iter().filter(|limit| ours.get(&limit.prefix) != Some(limit));
-            let commands: Vec<_> = removed
-                .cloned()
-                .map(LimitCommand::Remove)
-                .chain(set.cloned().map(LimitCommand::Set))
-                .collect();
+            let set = theirs.iter().map(|limit| limit.at_level(self.state.cluster.level));
+            let set = set.filter(|limit| ours.get(&limit.prefix) != Some(limit));
+            let commands: Vec<_> =
+                removed.cloned().map(LimitCommand::Remove).chain(set.map(LimitCommand::Set)).collect();
             for command in commands {
                 // `check_limits` has excluded every error.
                 let _ = self.limit(&command);

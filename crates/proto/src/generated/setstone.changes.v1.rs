@@ -78,6 +78,9 @@ pub struct Limit {
     pub keys: u64,
     #[prost(uint64, tag = "3")]
     pub bytes: u64,
+    /// Empty for none. A cluster below level 7 drops it.
+    #[prost(string, tag = "4")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Users {

@@ -232,6 +232,9 @@ pub struct LimitCommand {
     pub keys: u64,
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
+    /// Empty for none. Needs level 7.
+    #[prost(string, tag = "5")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Put {

@@ -152,6 +152,9 @@ pub struct Limit {
     pub keys: u64,
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
+    /// The label of its metrics; empty for none.
+    #[prost(string, tag = "6")]
+    pub name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetLimitRequest {
@@ -162,6 +165,9 @@ pub struct SetLimitRequest {
     pub max_keys: u64,
     #[prost(uint64, tag = "3")]
     pub max_bytes: u64,
+    /// Absent to keep the present name, and empty for none. A name needs level 7; members of 0.8.0 ignore it.
+    #[prost(string, optional, tag = "4")]
+    pub name: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveLimitRequest {
@@ -182,4 +188,7 @@ pub struct LimitsResponse {
     /// Whether the answering member runs with --compact-near-quota.
     #[prost(bool, tag = "3")]
     pub compacts_near_quota: bool,
+    /// Whether the cluster's level allows names of limits.
+    #[prost(bool, tag = "4")]
+    pub takes_names: bool,
 }

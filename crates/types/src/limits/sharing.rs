@@ -6,6 +6,22 @@ use std::time::Duration;
 pub const LIMITED_PREFIXES: usize = 10_000;
 /// Maximum length of such a prefix in bytes. It fits a resource of Kubernetes with its group and a namespace.
 pub const LIMITED_PREFIX_BYTES: usize = 512;
+/// Maximum length of a limit's name in bytes: that of a namespace in Kubernetes.
+pub const LIMIT_NAME_BYTES: usize = 63;
+
+/// Checks the name of a limit; the empty one means none. Its characters need no quotes in a metric, a table or a shell.
+///
+/// # Errors
+/// The rule that the name breaks.
+pub fn check_limit_name(name: &str) -> Result<(), String> {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if name.len() <= LIMIT_NAME_BYTES && name.bytes().all(is_allowed) {
+        return Ok(());
+    }
+    Err(format!(
+        "the name of a limit may have up to {LIMIT_NAME_BYTES} ASCII letters, digits, `.`, `_` and `-`"
+    ))
+}
 
 /// Number of rows of a usage, unless the client names one, and the maximum.
 pub const USAGE_ROWS: usize = 20;

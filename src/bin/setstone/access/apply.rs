@@ -10,6 +10,7 @@ use serde_json::json;
 use setstone::Error;
 use setstone::client::{Client as _, Consistency, Options, Permission, Range, Refusal, Remote, txn};
 use setstone::config::duration;
+use setstone::internal::embedded::cluster_calls::list_limits;
 use setstone_client::internal;
 use setstone_env::real_files::{self, shown_password_path};
 use setstone_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
@@ -17,9 +18,10 @@ use setstone_proto::sharing::{LimitsResponse, RemoveLimitRequest, SetLimitReques
 use tokio::time::Instant;
 
 use super::file::{self, Declared, at};
-use super::rights::{self, Rights};
+use super::rights::{self, Limit, Rights};
 use super::steps::{Caller, Facts, Step};
 use crate::Global;
+use crate::data::limit::NAMES_NEED_LEVEL;
 use crate::exit::{Exit, Failure};
 use crate::inputs::settings::read_file;
 use crate::printing::output::{self, counted};
@@ -43,7 +45,7 @@ What the file lists gets exactly these rights. A bad file changes nothing. The u
   users:
     pay: {roles: [pay], password-file: secrets/pay}
   limits:
-    - {prefix: /prod/pay/, bytes: 500MiB, keys: 100000}
+    - {prefix: /prod/pay/, bytes: 500MiB, keys: 100000, name: pay}
 
 Examples:
   setstone auth apply access.yaml --user root
@@ -66,7 +68,7 @@ pub(super) struct Arguments {
     /// Fail while authentication is off
     #[arg(long)]
     require_auth: bool,
-    /// Wait so long for the cluster to answer, and for --require-auth
+    /// Wait so long for the cluster to answer, for --require-auth, and for the level that names of limits need
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     wait: Option<Duration>,
     /// At a standby, do nothing and succeed
@@ -84,7 +86,7 @@ pub(super) async fn run(
     let refused = |reason: String| {
         Failure::new(Exit::Failed, format!("nothing was applied from {}: {reason}", arguments.file.display()))
     };
-    let (declared, passwords) = read(&arguments.file).map_err(refused)?;
+    let (mut declared, passwords) = read(&arguments.file).map_err(refused)?;
     let asks = arguments.prune && !arguments.dry_run && !arguments.yes;
     if asks && !io::stdin().is_terminal() {
         return Err(Failure::usage("--prune deletes users, roles and limits; confirm it with --yes"));
@@ -100,6 +102,10 @@ pub(super) async fn run(
     };
     let present =
         cluster.read(&declared).await?.ok_or_else(|| refused("etcd has no prefix limits".into()))?;
+    let later = cluster.postpone_names(&mut declared).await?;
+    if !later.is_empty() && arguments.wait.is_none() {
+        return Err(refused(format!("{NAMES_NEED_LEVEL}. With --wait, the command sets the names last")));
+    }
     let wrong_passwords = &cluster.wrong_passwords(&passwords, &present).await?;
     let facts = Facts {
         declared: &declared,
@@ -125,11 +131,14 @@ pub(super) async fn run(
                 cluster.confirm_password(user, password).await.map_err(|failure| within(step, &failure))?;
             }
         }
-        if arguments.dry_run { Ok(()) } else { cluster.verify(&facts, &steps).await }
+        if !arguments.dry_run {
+            cluster.verify(&facts, &steps).await?;
+        }
+        cluster.set_names(&later, arguments, &mut report).await
     };
     let result = result.await;
     report.finish(&left, result)?;
-    Ok(if arguments.check && !steps.is_empty() { Exit::Differs } else { Exit::Ok })
+    Ok(if arguments.check && !(steps.is_empty() && later.is_empty()) { Exit::Differs } else { Exit::Ok })
 }
 
 fn within(step: &Step, failure: &Failure) -> Failure {
@@ -256,6 +265,50 @@ impl Cluster {
         Ok(rights::read_limits(&self.client).await?.map(|limits| Rights { limits, ..accounts }))
     }
 
+    /// Removes the names from the limits of a file while the cluster's level is too low for them. Returns the steps that
+    /// add them. The level rises long after a rollout, and users and roles must not wait for it.
+    async fn postpone_names(&self, declared: &mut Declared) -> Result<Vec<Step>, Error> {
+        let limits = &mut declared.rights.limits;
+        let is_named = |limit: &Limit| !limit.name.is_empty();
+        if !limits.values().any(is_named) || list_limits(&self.client).await?.takes_names {
+            return Ok(Vec::new());
+        }
+        let mut later = Vec::new();
+        for (prefix, limit) in limits.iter_mut().filter(|(_, limit)| is_named(limit)) {
+            later.push(Step::SetLimit(prefix.clone(), limit.clone()));
+            limit.name.clear();
+        }
+        Ok(later)
+    }
+
+    /// Takes the steps of [`Cluster::postpone_names`] once the level has risen.
+    async fn set_names(
+        &self,
+        steps: &[Step],
+        arguments: &Arguments,
+        report: &mut Report<'_>,
+    ) -> Result<(), Failure> {
+        if !steps.is_empty() && !arguments.dry_run {
+            eprintln!("Waiting: all else is applied, and the names of limits need level 7");
+            let began = Instant::now();
+            // Members restart during a rollout, so an error is no reason to give up.
+            while !list_limits(&self.client).await.is_ok_and(|answer| answer.takes_names) {
+                if began.elapsed() >= arguments.wait.unwrap_or_default() {
+                    return Err(Failure::new(Exit::Failed, NAMES_NEED_LEVEL));
+                }
+                // No call waits until the level rises.
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        for step in steps {
+            if !arguments.dry_run {
+                self.take(step, &Passwords::new()).await.map_err(|failure| within(step, &failure))?;
+            }
+            report.add(step)?;
+        }
+        Ok(())
+    }
+
     async fn log_in(&self, user: &str, password: &str) -> Result<Login, Error> {
         let request = AuthenticateRequest { name: user.into(), password: password.into() };
         let answer: Result<AuthenticateResponse, _> =
@@ -321,8 +374,12 @@ impl Cluster {
             Step::RevokeRole { user, role } => client.user_revoke_role(user, role).await?,
             Step::DeleteUser(user) => client.user_delete(user).await?,
             Step::SetLimit(prefix, limit) => {
-                let request =
-                    SetLimitRequest { prefix: prefix.clone(), max_keys: limit.keys, max_bytes: limit.bytes };
+                let request = SetLimitRequest {
+                    prefix: prefix.clone(),
+                    max_keys: limit.keys,
+                    max_bytes: limit.bytes,
+                    name: Some(limit.name.clone()),
+                };
                 let _: LimitsResponse =
                     internal::call(client, "/setstone.sharing.v1.Sharing/SetLimit", true, request).await?;
                 return Ok(());

@@ -35,7 +35,7 @@ pub(super) fn document(rights: &Rights) -> Value {
     json!({
         "roles": roles.collect::<Map<String, Value>>(),
         "users": users.collect::<Map<String, Value>>(),
-        "limits": rights.limits.iter().map(|(prefix, most)| limit(prefix, *most)).collect::<Vec<_>>(),
+        "limits": rights.limits.iter().map(|(prefix, one)| limit(prefix, one)).collect::<Vec<_>>(),
     })
 }
 
@@ -61,8 +61,11 @@ fn permission(keys: &Keys, access: Access) -> Value {
     entry.into()
 }
 
-fn limit(prefix: &[u8], Limit { keys, bytes }: Limit) -> Value {
+fn limit(prefix: &[u8], &Limit { keys, bytes, ref name }: &Limit) -> Value {
     let mut entry = entry("prefix", &[prefix]);
+    if !name.is_empty() {
+        entry.insert("name".into(), name.clone().into());
+    }
     if keys > 0 {
         entry.insert("keys".into(), keys.into());
     }

@@ -69,6 +69,7 @@ struct LimitEntry {
     prefix: Option<String>,
     keys: Option<String>,
     bytes: Option<String>,
+    name: Option<String>,
     #[serde(default)]
     hex: bool,
 }
@@ -171,11 +172,13 @@ impl Declared {
         if keys.or(bytes).is_none() || [keys, bytes].contains(&Some(0)) {
             return Err("a limit needs `keys`, `bytes` or both, and each must be above 0".into());
         }
+        let name = entry.name.clone().unwrap_or_default();
+        limits::check_limit_name(&name)?;
         if let Some((_, other)) = self.limit_lines.iter().find(|(other, _)| overlap(other, &prefix)) {
             return Err(format!("this prefix overlaps that of line {other}, and limits do not nest"));
         }
         self.limit_lines.insert(prefix.clone(), line);
-        self.rights.limits.insert(prefix, Limit { keys: keys.unwrap_or(0), bytes: bytes.unwrap_or(0) });
+        self.rights.limits.insert(prefix, Limit { keys: keys.unwrap_or(0), bytes: bytes.unwrap_or(0), name });
         Ok(())
     }
 }

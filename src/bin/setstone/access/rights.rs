@@ -80,11 +80,12 @@ impl fmt::Display for Keys {
     }
 }
 
-/// The maximums of a prefix; 0 for none.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The maximums of a prefix, 0 for none, and its name, empty for none.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Limit {
     pub keys: u64,
     pub bytes: u64,
+    pub name: String,
 }
 
 pub(super) fn access_name(access: Access) -> &'static str {
@@ -130,7 +131,8 @@ pub(super) async fn read_accounts(client: &Remote) -> Result<Rights, Error> {
 /// Reads the prefix limits of a cluster; `None` for etcd.
 pub(super) async fn read_limits(client: &Remote) -> Result<Option<BTreeMap<Bytes, Limit>>, Error> {
     let Some(limits) = prefix_limits(client).await? else { return Ok(None) };
-    let pairs =
-        limits.into_iter().map(|one| (one.prefix, Limit { keys: one.max_keys, bytes: one.max_bytes }));
+    let pairs = limits
+        .into_iter()
+        .map(|one| (one.prefix, Limit { keys: one.max_keys, bytes: one.max_bytes, name: one.name }));
     Ok(Some(pairs.collect()))
 }

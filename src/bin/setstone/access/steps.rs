@@ -77,7 +77,8 @@ impl fmt::Display for Step {
                     [(limit.keys, "key"), (limit.bytes, "byte")].into_iter().filter(|(most, _)| *most > 0);
                 let set: Vec<_> =
                     set.map(|(most, unit)| counted(most.try_into().unwrap_or(i64::MAX), unit)).collect();
-                write!(f, "limit {}: set to {}", Encoding::Text.show(prefix), set.join(" and "))
+                write!(f, "limit {}: set to {}", Encoding::Text.show(prefix), set.join(" and "))?;
+                if limit.name.is_empty() { Ok(()) } else { write!(f, ", with the name {}", limit.name) }
             }
             Self::RemoveLimit(prefix) => write!(f, "limit {}: remove", Encoding::Text.show(prefix)),
         }
@@ -118,7 +119,7 @@ impl Facts<'_> {
         steps.extend(deleted_roles);
         for (prefix, limit) in &self.declared.rights.limits {
             if self.present.limits.get(prefix) != Some(limit) {
-                steps.push(Step::SetLimit(prefix.clone(), *limit));
+                steps.push(Step::SetLimit(prefix.clone(), limit.clone()));
             }
         }
         // This ends the caller's login.

@@ -52,6 +52,8 @@ fn a_bad_file_is_refused_with_its_line() {
         ("users:\n  a:\n  b: {password:hunter2}\n".into(), "password-file"),
         (limit("{prefix: b, keys: '100,000'}"), "only digits"),
         (limit("{prefix: b}"), "above 0"),
+        (limit("{prefix: b, keys: 1, name: a b}"), "ASCII letters"),
+        (limit(&format!("{{prefix: b, keys: 1, name: {}}}", "n".repeat(64))), "up to 63"),
         (limit("{prefix: b, keys: 0, bytes: 1}"), "above 0"),
         (limit("{prefix: b, bytes: lots}"), "not a number of bytes"),
         (limit("{prefix: '', keys: 1}"), "1 to 512 bytes"),
@@ -204,6 +206,7 @@ proptest! {
         name in "(?s).{1,4}|null|~|<<|No|0x1|a: b|[ \t\u{85}\u{2028}\u{feff}]",
         key in prop_oneof![vec(any::<u8>(), 1..4), "(?s).{1,3}".prop_map(String::into_bytes)],
         access in access(),
+        limit_name in "|no|007|1e3|-|[a-z0-9._-]{1,3}",
         bytes in select(vec![1, 1 << 10, 3 << 20, 5 << 40]),
     ) {
         let end = [&key[..], b"z"].concat();
@@ -211,7 +214,7 @@ proptest! {
         let rights = Rights {
             roles: [(name.clone(), forms.map(|form| (Keys::new(form), access)).into()), ("empty".into(), [].into())].into(),
             users: [(name.clone(), [name, "root".into()].into())].into(),
-            limits: [(key.into(), Limit { keys: bytes - 1, bytes })].into(),
+            limits: [(key.into(), Limit { keys: bytes - 1, bytes, name: limit_name })].into(),
         };
         let text = yaml(&document(&rights));
         prop_assert_eq!(parse(&text).map(|declared| declared.rights), Ok(rights), "{}", text);

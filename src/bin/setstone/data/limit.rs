@@ -11,17 +11,22 @@ use setstone::internal::embedded::cluster_calls::{list_limits, prefix_limits};
 use setstone::internal::settings::values;
 use setstone_client::internal;
 use setstone_proto::sharing::{Limit, LimitsResponse, RemoveLimitRequest, SetLimitRequest};
+use setstone_types::limits;
 
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::printing::output;
 use crate::printing::text::Encoding;
 
+/// Why a cluster refuses a limit with a name.
+pub(crate) const NAMES_NEED_LEVEL: &str = "the name of a limit needs level 7, which the cluster reaches when all members \
+    have run 0.9.0 or newer for --level-delay; wait for that, or leave the name out";
+
 /// Limit the keys and bytes of a prefix
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Examples:
-  setstone limit set /tenant-a/ --bytes 500MiB --keys 100000
+  setstone limit set /tenant-a/ --bytes 500MiB --keys 100000 --name tenant-a
   setstone limit list
   setstone limit remove /tenant-a/
 
@@ -48,6 +53,9 @@ enum Command {
         /// Maximum number of keys
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
         keys: Option<u64>,
+        /// Name that labels its metric and its alert. Without this option the present name stays, and '' removes it
+        #[arg(long, value_name = "NAME", value_parser = name)]
+        name: Option<String>,
     },
     /// List all limits with their use
     List,
@@ -62,6 +70,10 @@ fn size(text: &str) -> Result<u64, String> {
     values::bytes(text).and_then(|size| if size == 0 { Err("use at least 1".into()) } else { Ok(size) })
 }
 
+fn name(text: &str) -> Result<String, String> {
+    limits::check_limit_name(text).map(|()| text.to_owned())
+}
+
 pub(crate) async fn run(
     arguments: &Arguments,
     global: &Global,
@@ -69,9 +81,15 @@ pub(crate) async fn run(
 ) -> Result<Exit, Failure> {
     let (client, encoding) = (global.client()?, Encoding::from_flag(arguments.hex));
     let answer: LimitsResponse = match &arguments.command {
-        Command::Set { prefix, bytes, keys } => {
+        Command::Set { prefix, bytes, keys, name } => {
+            // A member of 0.8.0 would set the limit, and ignore the name.
+            if name.as_ref().is_some_and(|name| !name.is_empty()) && !list_limits(&client).await?.takes_names
+            {
+                return Err(Failure::new(Exit::Failed, format!("nothing was changed: {NAMES_NEED_LEVEL}")));
+            }
             let (max_keys, max_bytes) = (keys.unwrap_or(0), bytes.unwrap_or(0));
-            let request = SetLimitRequest { prefix: encoding.decode(prefix)?, max_keys, max_bytes };
+            let request =
+                SetLimitRequest { prefix: encoding.decode(prefix)?, max_keys, max_bytes, name: name.clone() };
             internal::call(&client, "/setstone.sharing.v1.Sharing/SetLimit", true, request).await?
         }
         Command::List => list_limits(&client).await?,
@@ -103,8 +121,9 @@ pub(crate) async fn count(cluster: &Remote) -> Result<usize, Error> {
 
 /// Returns the table of limits with their use.
 pub(crate) fn table(limits: &[Limit], encoding: Encoding) -> Table {
-    let mut table = output::table(&["USED", "KEYS", "MAX KEYS", "BYTES", "MAX BYTES", "LIMITED PREFIX"]);
-    for &Limit { ref prefix, max_keys, max_bytes, keys, bytes } in limits {
+    let mut table =
+        output::table(&["USED", "KEYS", "MAX KEYS", "BYTES", "MAX BYTES", "NAME", "LIMITED PREFIX"]);
+    for &Limit { ref prefix, max_keys, max_bytes, keys, bytes, ref name } in limits {
         let percent = |used: u64, most| used.saturating_mul(100).checked_div(most);
         let used = percent(keys, max_keys).max(percent(bytes, max_bytes)).unwrap_or(0);
         table.add_row([
@@ -113,6 +132,7 @@ pub(crate) fn table(limits: &[Limit], encoding: Encoding) -> Table {
             if max_keys == 0 { "-".into() } else { max_keys.to_string() },
             output::size(bytes),
             if max_bytes == 0 { "-".into() } else { output::size(max_bytes) },
+            if name.is_empty() { "-".into() } else { Encoding::Text.show(name.as_bytes()) },
             encoding.show(prefix),
         ]);
     }
@@ -120,7 +140,7 @@ pub(crate) fn table(limits: &[Limit], encoding: Encoding) -> Table {
     table
 }
 
-/// Returns the same for JSON. A maximum that is not set is null.
+/// Returns the same for JSON. A maximum that is not set is null, and only a limit with a name has that field.
 pub(crate) fn documents(limits: &[Limit], encoding: Encoding) -> Vec<Map<String, Value>> {
     let document = |limit: &Limit| {
         let [max_keys, max_bytes] = [limit.max_keys, limit.max_bytes].map(|most| (most > 0).then_some(most));
@@ -130,8 +150,12 @@ pub(crate) fn documents(limits: &[Limit], encoding: Encoding) -> Vec<Map<String,
             ("max_keys", max_keys),
             ("max_bytes", max_bytes),
         ];
-        let mut object = numbers.into_iter().map(|(name, number)| (name.into(), number.into())).collect();
+        let mut object: Map<_, _> =
+            numbers.into_iter().map(|(name, number)| (name.into(), number.into())).collect();
         encoding.put_json(&mut object, "prefix", &limit.prefix);
+        if !limit.name.is_empty() {
+            object.insert("name".into(), limit.name.clone().into());
+        }
         object
     };
     limits.iter().map(document).collect()

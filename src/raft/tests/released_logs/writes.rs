@@ -204,6 +204,7 @@ impl Draw<'_> {
             .range(&Range { key, range_end, count_only: true, ..Range::default() })
             .map_or(0, |found| found.count);
         let keys = (used + self.dice.one_of(&[-2, 0, 1, 100])).max(1) as u64;
-        Limit { prefix: prefix.into(), most: Amount { keys, bytes: self.dice.one_of(&[0, 0, 3_000]) } }
+        let most = Amount { keys, bytes: self.dice.one_of(&[0, 0, 3_000]) };
+        Limit { prefix: prefix.into(), most, name: self.dice.one_of(&["", "team"]).into() }
     }
 }

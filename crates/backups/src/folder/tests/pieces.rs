@@ -36,7 +36,7 @@ fn sealed(name: &PieceName, piece: Piece) -> Bytes {
 
 fn role(permissions: usize) -> Item {
     let role = Role { name: "r".into(), key_permission: vec![Permission::default(); permissions] };
-    Item { item: Some(item::Item::Role(role)) }
+    Item::from(item::Item::Role(role))
 }
 
 #[test]

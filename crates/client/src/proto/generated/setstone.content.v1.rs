@@ -23,6 +23,9 @@ pub struct Head {
 /// bytes: the maximum number of keys, then that of bytes, each as a big-endian unsigned 64-bit number. 0 means no maximum.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Item {
+    /// The name of a prefix limit, if it has one. A cluster below level 7 drops it.
+    #[prost(string, tag = "5")]
+    pub limit_name: ::prost::alloc::string::String,
     #[prost(oneof = "item::Item", tags = "1, 2, 3, 4")]
     pub item: ::core::option::Option<item::Item>,
 }

@@ -16,6 +16,7 @@ use bytes::Bytes;
 
 pub(crate) use self::run::Restored;
 use crate::auth::{AuthCommand, Permission, TouchedAuth, User};
+use crate::identity::Level;
 use crate::key_index::prefix_limits::Limit;
 use crate::lease::{Granted, Lease, MAX_TTL};
 use crate::limits;
@@ -68,18 +69,24 @@ impl Staged {
         Ok((Self { restoring, content, last: Revision::default(), unleased: BTreeMap::new() }, changes))
     }
 
-    /// Adds the items of a piece in the log entry `index`. Returns the changes to write.
+    /// Adds the items of a piece in the log entry `index`, at the cluster's `level`. Returns the changes to write.
     ///
     /// # Errors
     /// The reason why the content cannot be restored. The caller must abandon the restore.
-    pub fn add(&mut self, index: u64, items: &[RestoreItem], frames: &Frames) -> Result<Changes, Refusal> {
+    pub fn add(
+        &mut self,
+        index: u64,
+        level: Level,
+        items: &[RestoreItem],
+        frames: &Frames,
+    ) -> Result<Changes, Refusal> {
         let (mut small, mut changes) = (Vec::new(), Changes::default());
         let (mut auth, mut entries) = (TouchedAuth::default(), Vec::new());
         for item in items {
             self.restoring.digest = digest(self.restoring.digest, item);
             match item {
                 RestoreItem::Lease { id, ttl } => small.push(self.add_lease(*id, *ttl, index)?),
-                RestoreItem::Limit(limit) => small.push(self.add_limit(limit.clone())?),
+                RestoreItem::Limit(limit) => small.push(self.add_limit(limit.at_level(level))?),
                 RestoreItem::Role(name, permissions) => self.add_role(name, permissions, &mut auth)?,
                 RestoreItem::User(name, user) => self.add_user(name, user, &mut auth)?,
                 RestoreItem::Change(change) => entries.push(self.add_change(change)?),

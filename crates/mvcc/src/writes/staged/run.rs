@@ -173,7 +173,7 @@ impl State {
         if number > staged.restoring.pieces {
             return Err(Refusal::RestoreIncomplete);
         }
-        match staged.add(index, items, frames) {
+        match staged.add(index, self.cluster.level, items, frames) {
             Ok(changes) => {
                 restored.add(changes);
                 Ok(())
