@@ -150,6 +150,8 @@ parts! {
         pub enabled: bool,
         /// Whether the user `root` exists.
         pub has_root: bool,
+        /// Whether its password is known to differ from this member's `--root-password-file`.
+        pub root_password_differs: bool,
     }
 
     /// The row of a periodic task.

@@ -1,4 +1,4 @@
-//! What an operator does with a data directory from outside its member: ask for a recovery or a bootstrap, and save a backup.
+//! What an operator does with a data directory from outside its member: ask for a recovery, a bootstrap or a new root password, and save a backup.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -15,7 +15,9 @@ use crate::env::real_files::{self, RealFiles};
 use crate::env::tasks::Threads;
 use crate::env::{Files as _, Random as _, run_blocking};
 use crate::error::Error;
-use crate::identity::{ClusterId, DiskIdentity, DiskState, IdentityFile, REQUEST_FILE, Recovery, Request};
+use crate::identity::{
+    ClusterId, DiskIdentity, DiskState, IdentityFile, REQUEST_FILE, Recovery, Request, root_reset,
+};
 use crate::raft::backup::Backup;
 use crate::raft::backup_offline::{OfflineError, Saved, Stopped};
 use crate::storage::replace_file_with;
@@ -158,6 +160,14 @@ pub fn submit(root: &Path, request: &Request) -> Result<(), Error> {
     let path = root.join(REQUEST_FILE);
     replace_file_with(&RealFiles, &path, &request.encode(), |request| hand_over(request, root))
         .map_err(|error| failed(&path, error))
+}
+
+/// Asks the member of a directory for a new password of the user `root`.
+pub fn submit_root_reset(root: &Path, request: &root_reset::Request) -> Result<(), Error> {
+    identity(root)?
+        .ok_or_else(|| unfit(root, "it has no identity, so it is not the data directory of a member"))?;
+    root_reset::submit(&RealFiles, root, request, |request| hand_over(request, root))
+        .map_err(|error| failed(root, error))
 }
 
 /// Gives a request that root has written to the user of the member, who could not read it otherwise.

@@ -56,6 +56,8 @@ pub(super) struct Health {
     supervisor: Supervisor,
     /// The newest survey of the members; empty before the first.
     pub(super) survey: watch::Sender<Survey>,
+    /// A hash of the user `root` that is known not to be that of `--root-password-file`.
+    pub(super) other_root_hash: Mutex<Option<bytes::Bytes>>,
     arrivals: Mutex<Arrivals>,
     breaks: Mutex<Breaks>,
     lags: Mutex<Lags>,
@@ -139,6 +141,7 @@ impl Health {
             scale,
             size,
             survey: watch::Sender::default(),
+            other_root_hash: Mutex::default(),
             arrivals: Mutex::default(),
             breaks: Mutex::default(),
             lags: Mutex::default(),

@@ -19,7 +19,9 @@
 //! * `disk`: this node's own disk; `data_dir`: what an operator does with it from outside
 //! * `owner`: whose volume the data directory is
 //! * `auth`: password hashing and tokens, from the configuration
-//! * `protection`: whether the peer port is open to strangers; `root_user`: closes an existing cluster with the root password
+//! * `protection`: whether the peer port is open to strangers
+//! * `root_user`: closes an existing cluster with the root password, and notices when `root` has another one
+//! * `root_reset`: a new password for `root`, through the data directory
 //! * `dial`: connections to peers, for consensus
 //! * `neighbourhood`: the place of this process among its peers; `initial`: in an initial cluster
 //! * `etcd_peers`: reports peers that run etcd
@@ -66,6 +68,7 @@ mod pods;
 mod ports;
 mod protection;
 mod quiet;
+mod root_reset;
 mod root_user;
 mod run;
 mod seed;

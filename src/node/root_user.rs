@@ -1,19 +1,28 @@
-//! The task that closes an existing cluster when its members get a root password.
+//! What a member does with its root password.
 //!
-//! It acts only while there is no user `root`. If there is one, an operator has decided about authentication.
+//! It closes an existing cluster only while there is no user `root`. If there is one, an operator has decided about
+//! authentication, and the member merely reports another password.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::auth::RootPassword;
+use super::health::Health;
+use crate::env::Env;
 use crate::limits;
 use crate::membership::Survey;
 use crate::mvcc::auth::{AuthCommand, Principal, ROOT, ROOT_USER_LEVEL};
 use crate::mvcc::command::{Command, Request};
 use crate::mvcc::role::Role;
-use crate::raft::{Core, Writes};
+use crate::raft::{Core, Gate, Writes};
+use crate::supervisor::Rounds;
+
+/// Interval at which the password file is read again. A kubelet takes up to a minute to update it.
+pub(super) const COMPARISON_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Checks the cluster after each survey of the members, until consensus ends.
 pub(super) async fn run(
@@ -49,4 +58,36 @@ async fn enable(writes: &Arc<Writes>, password: &RootPassword) -> Result<(), Str
     tracing::info!("{text}");
     drop(writes.tell(text));
     Ok(())
+}
+
+/// Tells `health` the stored hash of `root` while it is not that of the password file. It runs bcrypt only after one of
+/// the two has changed.
+pub(super) async fn compare(
+    file: Arc<RootPassword>,
+    env: Env,
+    gate: Gate,
+    health: Arc<Health>,
+    rounds: Rounds,
+) {
+    let mut compared: Option<(Bytes, String)> = None;
+    loop {
+        rounds.wait().await;
+        let mut stored = None;
+        gate.look(&mut |state| stored = state.auth().user(ROOT).and_then(|root| root.password.clone()));
+        let Some(hash) = stored else { continue };
+        let password = match file.present(&env).await {
+            Ok(password) => password,
+            Err(error) => {
+                tracing::debug!(%error, "the last comparison of the root password stands");
+                continue;
+            }
+        };
+        let pair = Some((hash.clone(), password.clone()));
+        if pair != compared
+            && let Some(is_same) = file.is_hash_of(hash.clone(), password).await
+        {
+            *health.other_root_hash.lock() = (!is_same).then_some(hash);
+            compared = pair;
+        }
+    }
 }

@@ -15,6 +15,8 @@ use super::health::{self, Health};
 use super::lead::Leader;
 use super::neighbourhood::{self, Neighbourhood};
 use super::ports::Ports;
+use super::root_reset::{self, RootReset};
+use super::root_user;
 use super::survey::Surveyor;
 use super::tls::Secure;
 use super::{
@@ -338,6 +340,7 @@ impl Instance {
         }
         self.guard_founding(&mut starter);
         self.compare_with_backups();
+        self.start_root_duties(runner.root.clone());
         self.spawn(Task::Starter, starter.run(closing()));
         self.spawn(Task::Runner, runner.run(Drain::of(self), closing()));
         self.spawn(
@@ -362,6 +365,20 @@ impl Instance {
         let (gate, health, metrics) = (self.gate.clone(), self.health.clone(), self.metrics.clone());
         let surveyor = Surveyor { gate, health, kubernetes, metrics, duty: supervisor.duty(Task::Survey) };
         self.spawn(Task::Survey, closing().run_until_cancelled_owned(surveyor.run()));
+    }
+
+    /// Starts the duties that compare and reset the password of `root`.
+    fn start_root_duties(&self, file: Option<Arc<RootPassword>>) {
+        let (env, gate) = (self.env.clone(), self.gate.clone());
+        if let Data::Directory(directory) = &self.config.data {
+            let (env, gate, audit) = (env.clone(), gate.clone(), self.audit.clone());
+            let reset = RootReset { env, directory: directory.clone(), gate, audit };
+            self.ticker.add(ShortDuty::RootReset, root_reset::INTERVAL, |rounds| reset.run(rounds));
+        }
+        if let Some(file) = file {
+            let compare = |rounds| root_user::compare(file, env, gate, self.health.clone(), rounds);
+            self.ticker.add(ShortDuty::RootPassword, root_user::COMPARISON_INTERVAL, compare);
+        }
     }
 
     /// Serves the ports. Probes and peers get answers while the disk is still being opened.

@@ -175,6 +175,11 @@ codes! {
     PeerUnreached "peer_unreached" Info Member "if that peer runs, check DNS, the peer port and the certificates";
     /// the member did not carry out `setstone bootstrap` or `setstone recover`
     RequestUnfulfilled "request_unfulfilled" Info Member "repeat the command if it is still needed";
+    /// the member's `--root-password-file` does not have [the password of `root`](users.md#reset-the-root-password), as
+    /// after a change of its Secret
+    RootPasswordDiffers "root_password_differs" Info Member
+        "to give root the password in that file, run `setstone user reset-root --password-file FILE` at a member \
+         (docs/disasters.md, \"A lost root password\")";
     /// there is no leader, and the backup folder has writes that the member lacks. That matters for a
     /// [recovery](disasters.md#a-lost-majority)
     FolderIsAhead "folder_is_ahead" Info Member "consider this before a recovery (docs/disasters.md)";

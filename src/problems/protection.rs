@@ -1,4 +1,4 @@
-//! Ways in which a stranger gets at the data, although the operator has asked for users.
+//! Ways in which a stranger gets at the data, although the operator has asked for users, and a root password that does not work.
 
 use super::codes::Code;
 use crate::status::{MemberStatus, Problem, Protection, Users};
@@ -14,7 +14,23 @@ pub(super) fn of_protection(status: &MemberStatus) -> Vec<Problem> {
         let text = "users protect only the client port: every process that reaches its peer port can read and change all data";
         found.push(Code::PeerPortOpen.at(&status.name, text));
     }
+    if users.enabled && users.root_password_differs {
+        found.push(of_other_password(status));
+    }
     found
+}
+
+fn of_other_password(status: &MemberStatus) -> Problem {
+    let text = "its --root-password-file does not have the password of root, so logins with that file fail";
+    let problem = Code::RootPasswordDiffers.at(&status.name, text);
+    if status.follows.is_none() {
+        return problem;
+    }
+    Problem {
+        next_step: "put the source's password of root into that file: a standby takes its users from there"
+            .into(),
+        ..problem
+    }
 }
 
 fn of_open_store(status: &MemberStatus, users: Users) -> Problem {

@@ -74,6 +74,11 @@ fn each_code_of_a_member_follows_from_fields_and_not_from_texts() {
         ("", json!({ "protection": { "hasRootPassword": true, "users": { "enabled": true } } })),
         ("authentication_off", json!({ "protection": { "hasRootPassword": true, "users": {} } })),
         ("peer_port_open", json!({ "protection": { "peerPortOpen": true, "users": { "enabled": true } } })),
+        ("", json!({ "protection": { "users": { "rootPasswordDiffers": true } } })),
+        (
+            "root_password_differs",
+            json!({ "protection": { "users": { "enabled": true, "rootPasswordDiffers": true } } }),
+        ),
         ("audit_lines_lost", json!({ "auditLoss": "" })),
         ("member_down", json!({ "survival": { "locations": [{ "name": "a" }, { "name": "b" }] } })),
         ("quorum_in_one_location", json!({ "survival": { "risks": [{}] } })),

@@ -36,6 +36,7 @@ mod removals;
 mod reserve;
 mod restarts;
 mod restores;
+mod root_resets;
 mod short_volumes;
 mod space;
 mod stateful_sets;

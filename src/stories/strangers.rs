@@ -22,7 +22,7 @@ use crate::proto::content::{Head, Item, item};
 use crate::status::Problem;
 use crate::world::{advance, apply, story};
 
-const PASSWORD: &str = "from the file";
+pub(super) const PASSWORD: &str = "from the file";
 /// Time in which a leader has seen the settings of its voters, and has acted on them.
 const A_WHILE: Duration = SURVEY_INTERVAL.saturating_mul(3);
 
@@ -37,13 +37,13 @@ async fn is_open(cluster: &Cluster) -> bool {
     Kv::get(&cluster.client(), "secret").await.is_ok()
 }
 
-async fn lets_in(cluster: &Cluster, user: &str, password: &str) -> bool {
+pub(super) async fn lets_in(cluster: &Cluster, user: &str, password: &str) -> bool {
     let options = Options { credentials: Some(Credentials::new(user, password)), ..cluster.options() };
     let client = Remote::new(&cluster.address(0).to_string(), &options).unwrap();
     client.user_get(user).await.is_ok()
 }
 
-fn problem(cluster: &Cluster, member: usize, code: Code) -> Option<Problem> {
+pub(super) fn problem(cluster: &Cluster, member: usize, code: Code) -> Option<Problem> {
     cluster.status(member).problems.into_iter().find(|problem| code.is(problem))
 }
 

@@ -49,7 +49,9 @@ async fn member_with(task: Supervised) -> (Cluster, Node) {
     let password = super::strangers::password_file();
     match task {
         Supervised::Task(Task::Seed) => config.seed = Some("s3://backups/none".parse().unwrap()),
-        Supervised::Task(Task::RootUser) => config.root_password_file = Some(password.path().into()),
+        Supervised::Task(Task::RootUser) | Supervised::ShortDuty(ShortDuty::RootPassword) => {
+            config.root_password_file = Some(password.path().into());
+        }
         Supervised::ShortDuty(ShortDuty::OldReports) => config.tuning.maintenance.backups = None,
         _ => {}
     }

@@ -125,6 +125,8 @@ list! {
     Level "level" Duty(DUTY_PATIENCE_LONG);
     IdleRestores "idle-restores" Duty(DUTY_PATIENCE);
     Clocks "clock-check" Duty(DUTY_PATIENCE);
+    RootReset "root-reset" Other;
+    RootPassword "root-password" Other;
     OldReports "old-backup-reports" Other;
 }
 

@@ -97,6 +97,40 @@ fn a_root_password_closes_a_member_that_has_data() {
     assert_eq!(member.must("get secret --value-only --user root:pw"), "kept");
 }
 
+#[test]
+fn root_is_reset_through_the_data_directory_of_a_running_member() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name).to_str().unwrap().to_owned();
+    let (data, file, audit) = (path("data"), path("password"), path("audit"));
+    std::fs::write(&file, "lost").unwrap();
+    let flags = ["--data-dir", &data, "--root-password-file", &file, "--audit-log", &audit];
+    let member = Member::start(&flags);
+    member.must("put k v --user root:lost");
+    let reset = |data: &str, password: &str, timeout: &str| {
+        let mut command =
+            setstone(&["user", "reset-root", "--password-file", "/dev/stdin", "--data-dir", data]);
+        run_with_input(command.args(["--timeout", timeout]), password)
+    };
+    for unusable in ["", "two\nlines", &"x".repeat(73)] {
+        assert_eq!(code(&reset(&data, unusable, "1m")), 2);
+    }
+    assert!(stderr(&reset(&path(""), "new", "1m")).contains("not the data directory"));
+    let mut implied = setstone(&["user", "reset-root", "--data-dir", &data]);
+    assert_eq!(code(&run_with_input(implied.env("SETSTONE_PASSWORD_FILE", &file), "")), 2);
+
+    assert_eq!(stdout(&reset(&data, "new\n", "1m")), "Password updated\n");
+    assert_eq!(code(&member.line("get k --user root:lost")), 1);
+    let is_told = || member.must("events --user root:new").contains("password of root was reset");
+    harness::blocking::until("the event", || is_told().then_some(()));
+    member.stop();
+    assert_eq!(std::fs::read_to_string(&audit).unwrap().matches(r#""method":"ResetRoot""#).count(), 1);
+
+    assert!(stderr(&reset(&data, "late", "100ms")).contains("no member has taken the request"));
+    let names = std::fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name());
+    assert!(!names.into_iter().any(|name| name.to_string_lossy().starts_with("reset-root")));
+    assert_eq!(Member::start(&flags).must("get k --value-only --user root:new"), "v");
+}
+
 #[tokio::test]
 async fn pages_of_a_named_revision_log_in_as_the_first_call() {
     use setstone::client::{Client as _, Credentials, Options, Range, Remote};

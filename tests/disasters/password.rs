@@ -12,7 +12,7 @@ const WITH_USERS: &str = "setstone serve --root-password-file first-password --b
 #[ignore = "slow: needs openssl"]
 async fn root_gets_a_new_password_through_one_member() {
     let root = tempfile::tempdir().unwrap();
-    let [certificate, serve, change] = blocks("A lost root password");
+    let [reset] = blocks("A lost root password");
     let mut members = cluster::<3>(root.path());
     members.iter_mut().for_each(Member::upload);
     members[0].succeeds("echo lost > first-password");
@@ -20,10 +20,7 @@ async fn root_gets_a_new_password_through_one_member() {
     let [rescuer, other, _] = &mut members;
     until("a write", async || other.run("setstone --user root:lost put k kept").ok()).await;
 
-    rescuer.succeeds(&certificate);
-    rescuer.spawn(&serve);
-    until("the change", async || rescuer.run(&change).ok()).await;
-    rescuer.spawn(WITH_USERS);
+    until("the reset", async || rescuer.run(&reset).ok()).await;
 
     for member in &members {
         let get = "setstone --user root --password-file root-password get k --value-only";

@@ -6,7 +6,9 @@ use bytes::Bytes;
 
 use super::passwords::Passwords;
 use super::tokens::Signed;
+use crate::budget::Asker;
 use crate::env::{Random, Tasks};
+use crate::mvcc::auth::ROOT;
 
 /// Hashes passwords and makes tokens for one member.
 #[derive(Debug)]
@@ -30,6 +32,11 @@ impl Authenticator {
     /// Returns a message if the password is too long.
     pub(crate) async fn hash_password(&self, password: String) -> Result<Bytes, String> {
         self.passwords.hash(password).await.map_err(|failure| failure.text.into_owned())
+    }
+
+    /// Returns whether `hash` is that of a configured password; `None` if the member has no time for the check.
+    pub(crate) async fn is_hash_of(&self, hash: Bytes, password: String) -> Option<bool> {
+        self.passwords.verify(Asker::claiming(ROOT, ""), password, Some(hash)).await.ok()
     }
 
     /// Returns the random part of a simple token: 16 letters, as in etcd, which are 91 bits.

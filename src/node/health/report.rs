@@ -178,8 +178,13 @@ impl Health {
     }
 
     fn protection(&self) -> status::Protection {
-        let of =
-            |auth: &Auth| status::Users { enabled: auth.is_enabled(), has_root: auth.user(ROOT).is_some() };
+        let other = self.other_root_hash.lock().clone();
+        let of = |auth: &Auth| status::Users {
+            enabled: auth.is_enabled(),
+            has_root: auth.user(ROOT).is_some(),
+            root_password_differs: other.is_some()
+                && auth.user(ROOT).is_some_and(|root| root.password == other),
+        };
         let consensus = self.gate.consensus().filter(|_| self.gate.is_caught_up());
         let users = consensus.map(|consensus| consensus.core.machine().with_state(|state| of(state.auth())));
         status::Protection { users, ..self.disk.protection }

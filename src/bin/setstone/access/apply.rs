@@ -18,7 +18,7 @@ use setstone_proto::sharing::{LimitsResponse, RemoveLimitRequest, SetLimitReques
 use tokio::time::Instant;
 
 use super::file::{self, Declared, at};
-use super::rights::{self, Limit, Rights};
+use super::rights::{self, Limit, PASSWORD_BYTES, Rights};
 use super::steps::{Caller, Facts, Step};
 use crate::Global;
 use crate::data::limit::NAMES_NEED_LEVEL;
@@ -29,8 +29,6 @@ use crate::printing::text;
 
 /// Maximum size of an access file, in bytes.
 const FILE_BYTES: u64 = 16 << 20;
-/// Maximum length of a password, in bytes: that of bcrypt.
-const PASSWORD_BYTES: usize = 72;
 /// Pause between two attempts of `--wait`.
 const PAUSE: Duration = Duration::from_millis(500);
 

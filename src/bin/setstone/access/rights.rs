@@ -14,6 +14,9 @@ use crate::printing::text::Encoding;
 /// Name of the user and of the role that may do everything.
 pub(super) const ROOT: &str = "root";
 
+/// Maximum length of a password, in bytes: that of bcrypt.
+pub(super) const PASSWORD_BYTES: usize = 72;
+
 /// Number of users or roles that are read at the same time.
 const READS: usize = 16;
 

@@ -5,7 +5,7 @@ use std::io::Write;
 use clap::{Args, Subcommand};
 use serde_json::json;
 
-use super::role;
+use super::{reset_root, role};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::inputs::credentials::prompt_new_password;
@@ -30,6 +30,15 @@ pub(crate) struct Arguments {
 
 #[derive(Clone, Debug, Subcommand)]
 enum Command {
+    #[command(flatten)]
+    Call(Call),
+    /// Give root a new password without a login, through the data directory of a running member
+    ResetRoot(reset_root::Arguments),
+}
+
+/// The commands that are calls to the cluster.
+#[derive(Clone, Debug, Subcommand)]
+enum Call {
     /// Add a user
     Add {
         /// User name, or NAME:PASSWORD. Without a password, the command asks for it
@@ -84,9 +93,16 @@ enum Command {
 }
 
 pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
-    let client = global.client()?;
     match arguments.command {
-        Command::Add { name, no_password, new_user_password, .. } => {
+        Command::Call(command) => call(command, global, out).await,
+        Command::ResetRoot(arguments) => reset_root::run(&arguments, global, out).await,
+    }
+}
+
+async fn call(command: Call, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
+    let client = global.client()?;
+    match command {
+        Call::Add { name, no_password, new_user_password, .. } => {
             let (name, password) = new_user(name, no_password, new_user_password)?;
             password.as_deref().map(|password| check_password(password, global)).transpose()?;
             let answer = client.user_add(&name, password.as_deref()).await?;
@@ -98,7 +114,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
                 &format!("User {} created", text::name(&name)),
             )?;
         }
-        Command::Delete { name } => {
+        Call::Delete { name } => {
             let answer = client.user_delete(&name).await?;
             print_answer(
                 out,
@@ -108,7 +124,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
                 &format!("User {} deleted", text::name(&name)),
             )?;
         }
-        Command::Get { name, detail } => {
+        Call::Get { name, detail } => {
             let answer = client.user_get(&name).await?;
             let document = json!({ "user": name, "roles": answer.value });
             let mut text = format!("User: {}", text::name(&name));
@@ -123,24 +139,24 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
             let fields = names("roles", "Roles", &answer.value);
             print_answer_with(out, global, &answer, document, text.trim_end(), fields)?;
         }
-        Command::List => {
+        Call::List => {
             let answer = client.user_list().await?;
             let fields = names("users", "Users", &answer.value);
             let text = text::joined_names(&answer.value, "\n");
             print_answer_with(out, global, &answer, json!({ "users": answer.value }), &text, fields)?;
         }
-        Command::Passwd { name, .. } => {
+        Call::Passwd { name, .. } => {
             let password = prompt_new_password(&name)?;
             check_password(&password, global)?;
             let answer = client.user_change_password(&name, &password).await?;
             print_answer(out, global, &answer, json!({ "user": name }), "Password updated")?;
         }
-        Command::GrantRole { name, role } => {
+        Call::GrantRole { name, role } => {
             let answer = client.user_grant_role(&name, &role).await?;
             let text = format!("Role {} is granted to user {}", text::name(&role), text::name(&name));
             print_answer(out, global, &answer, json!({ "user": name, "role": role }), &text)?;
         }
-        Command::RevokeRole { name, role } => {
+        Call::RevokeRole { name, role } => {
             let answer = client.user_revoke_role(&name, &role).await?;
             let text = format!("Role {} is revoked from user {}", text::name(&role), text::name(&name));
             print_answer(out, global, &answer, json!({ "user": name, "role": role }), &text)?;
