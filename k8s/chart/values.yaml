@@ -204,6 +204,7 @@ certManager:
   extraDnsNames: []
   extraIpAddresses: []
 
+# The pods of the Jobs and of `helm test` get these too, but request only 100m of CPU unless you limit it.
 resources:
   requests:
     cpu: 100m

@@ -66,6 +66,8 @@ spec:
         {{- include "setstone.render" (dict "value" . "context" $context) | nindent 8 }}
       {{- end }}
       {{- with include "setstone.resources" . | fromJson }}
+      {{- /* Nodes that are sized for the members have no further core free. With a CPU limit, a quota may fix the ratio. */}}
+      {{- if and (.requests | default dict).cpu (not (.limits | default dict).cpu) }}{{ $_ := set .requests "cpu" "100m" }}{{ end }}
       resources:
         {{- toYaml . | nindent 8 }}
       {{- end }}
