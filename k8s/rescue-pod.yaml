@@ -1,5 +1,5 @@
-# Mounts the volume of a stopped member, for the commands of docs/disasters.md that take --data-dir. Set claimName and the
-# image, and follow docs/declaring.md#rescue-a-volume.
+# Mounts the volume of a stopped member, for the commands of docs/disasters.md that take --data-dir. Set the image.
+# The function `rescue` on that page sets claimName, and runs this pod.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -39,7 +39,7 @@ spec:
   volumes:
     - name: data
       persistentVolumeClaim:
-        # With the chart: data-RELEASE-setstone-ORDINAL.
+        # data-POD
         claimName: data-setstone-0
     - name: tmp
       emptyDir: {}

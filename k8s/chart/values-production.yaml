@@ -1,7 +1,7 @@
 # Three pods on three nodes, as in k8s/overlays/prod. Use it from the first installation on, because a change of
 # podManagementPolicy needs a new StatefulSet:
 #
-#   helm install store k8s/chart --values k8s/chart/values-production.yaml --values mine.yaml
+#   helm upgrade --install setstone k8s/chart --values k8s/chart/values-production.yaml --values values.yaml
 
 # With OrderedReady, a pod that no node has room for blocks all later ones, although two of three could serve.
 podManagementPolicy: Parallel
