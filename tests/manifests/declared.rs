@@ -63,6 +63,11 @@ fn member() -> harness::Member {
     let mut member =
         harness::Member::spawn(&mut setstone(&["serve", "--exit-with-stdin", "--memory", "--bcrypt-cost=4"]));
     block_on(member.serves());
+    // A member serves a moment before its status is complete.
+    let check = [&*format!("--endpoints={}", member.client), "status", "--check"].map(String::from);
+    let is_complete =
+        async move || setstone(&[]).args(&check).output().unwrap().status.success().then_some(());
+    block_on(harness::waiting::until("the status is complete", is_complete));
     for line in ["user add root:root", "user grant-role root root", "auth enable"] {
         succeeds(setstone(&[&format!("--endpoints={}", member.client)]).args(line.split(' ')));
     }
