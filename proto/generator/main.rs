@@ -36,7 +36,7 @@ const CLIENT_PACKAGES: [&str; 6] =
     ["authpb", "etcdserverpb", "mvccpb", "v3lockpb", "setstone.v1", "setstone.content.v1"];
 
 /// What only members and the command line use.
-const SERVER: [&str; 14] = [
+const SERVER: [&str; 15] = [
     "etcd/v3election.proto",
     "opentelemetry/traces.proto",
     "setstone/auth.proto",
@@ -51,10 +51,11 @@ const SERVER: [&str; 14] = [
     "setstone/sharing.proto",
     "setstone/standby.proto",
     "setstone/status.proto",
+    "setstone/times.proto",
 ];
 
 /// The client API, as reflection and the JSON gateway describe it.
-const DESCRIBED: [&str; 8] = [
+const DESCRIBED: [&str; 9] = [
     "etcd/rpc.proto",
     "etcd/v3lock.proto",
     "etcd/v3election.proto",
@@ -63,6 +64,7 @@ const DESCRIBED: [&str; 8] = [
     "setstone/sharing.proto",
     "setstone/standby.proto",
     "setstone/status.proto",
+    "setstone/times.proto",
 ];
 
 #[test]
@@ -127,7 +129,7 @@ fn write_member_messages(out: &Path) {
     for file in &mut compiled.file {
         // The calls of the second kind are made and served by their paths.
         if CLIENT_PACKAGES.contains(&file.package())
-            || matches!(file.package(), "setstone.sharing.v1" | "setstone.standby.v1" | "setstone.status.v1")
+            || matches!(file.package(), "setstone.sharing.v1" | "setstone.standby.v1" | "setstone.status.v1" | "setstone.times.v1")
         {
             file.service.clear();
         }

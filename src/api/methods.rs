@@ -17,7 +17,7 @@ use super::calls::{cut_off, leader, permission, refusals, role_rules, server_str
 use super::cluster_services::health::HealthService;
 use super::cluster_services::{alarm, auth, cluster, maintenance, restore, snapshot, standby};
 use super::context::Context;
-use super::key_services::{election, follow, kv, lease, lock, range_stream, sharing, watch};
+use super::key_services::{election, follow, kv, lease, lock, range_stream, sharing, times, watch};
 use super::probe::Probe;
 use super::telemetry::slow::Watched;
 use super::telemetry::traced::Traced;
@@ -323,6 +323,7 @@ async fn call_other(
             let _: (client::VersionRequest, _) = receive(api, body).await?;
             Ok(cluster::version(api))
         }
+        OtherMethod::Times => times::list(api, caller, answers, receive(api, body).await?.0).await,
         OtherMethod::Follow => follow::follow(api, caller, receive_revisions(api, body).await?).await,
     }
 }

@@ -125,8 +125,8 @@ impl Core {
         &self.snapshots
     }
 
-    pub(super) fn clock(&self) -> &dyn Clock {
-        &*self.clock
+    pub(crate) fn clock(&self) -> &Arc<dyn Clock> {
+        &self.clock
     }
 
     pub(super) fn random(&self) -> &dyn Random {

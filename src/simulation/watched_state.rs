@@ -95,7 +95,7 @@ impl WatchedState {
             self.inner.apply_entry(&run, has_proposed).await?
         };
         if let EntryPayload::Normal(batch) = &run.payload {
-            let (requests, ..) = codec::decode_batch(batch).unwrap_or_default();
+            let requests = codec::decode_batch(batch).unwrap_or_default().requests;
             let at = LogPosition { term: entry.log_id.leader_id.term, index };
             self.machine().with_state(|state| before.tell_ended(state, at, &requests, &replies));
         }
@@ -268,14 +268,14 @@ fn keep_content(request: &mut Request) {
 fn rewritten(entry: &Entry, change: impl Fn(&mut Request)) -> Entry {
     let mut rewritten = entry.clone();
     if let EntryPayload::Normal(batch) = &entry.payload
-        && let Ok((mut requests, stamps, _)) = codec::decode_batch(batch)
+        && let Ok(codec::Decoded { mut requests, stamps, millis, .. }) = codec::decode_batch(batch)
     {
         requests.iter_mut().for_each(change);
         let stamped = |(request, stamp): (Request, codec::Stamp)| {
             stamp.put_on(codec::encode_request(request), usize::MAX)
         };
         let requests: Vec<_> = requests.into_iter().zip(stamps).map(stamped).collect();
-        rewritten.payload = EntryPayload::Normal(codec::encode_batch(&requests));
+        rewritten.payload = EntryPayload::Normal(codec::encode_dated_batch(&requests, millis));
     }
     rewritten
 }

@@ -45,6 +45,7 @@ mod strangers;
 mod tasks;
 #[cfg(all(feature = "cli", feature = "clouds"))]
 mod thresholds;
+mod times;
 mod tokens;
 mod transfers;
 #[cfg(feature = "clouds")]

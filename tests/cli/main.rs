@@ -47,6 +47,7 @@ mod restore_keys;
 mod rollouts;
 mod secrets;
 mod sharing;
+mod times;
 mod slow;
 mod standby;
 mod standby_commands;

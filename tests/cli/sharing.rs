@@ -193,9 +193,8 @@ fn history_lists_what_compaction_has_kept() {
     assert!(member.must("history k --diff").contains(" one\n-two\n+three\n"));
     member.must("compact 4");
     assert_eq!(changes(""), ["3 changed", "5 deleted", "6 created"]);
-    assert!(
-        member.must("history k --diff").starts_with("revision 3: changed\nthe value before is compacted")
-    );
+    let shown = member.must("history k --diff");
+    assert!(shown.starts_with("revision 3: changed (") && shown.contains(")\nthe value before is compacted"));
     member.must("compact 6");
     assert_eq!(changes(""), ["6 created"]);
     assert_eq!(code(&member.line("history absent")), 3);

@@ -22,6 +22,7 @@
 //! | `compression` | zstd for values |
 //! | `reply` | replies to commands |
 //! | `cluster_state` | replicated state that is not a key: members, alarms, conditions, the role |
+//! | `times` | the times of revisions |
 //! | `records` | the history, as records in the engine |
 //! | `key_index` | every key with its revisions, in memory |
 //! | `lease`, `auth` | leases and their keys; users, roles and permissions |
@@ -61,6 +62,7 @@ mod state;
 mod testing;
 #[cfg(test)]
 mod tests;
+pub mod times;
 mod writes;
 
 mod refusal {
@@ -105,6 +107,7 @@ pub use state::State;
 pub use state::ToLoad;
 pub use writes::apply::EntryResult;
 pub use writes::command_reads::{Fill, has_spans, returns_pairs};
+pub use writes::dating::Undated;
 pub use writes::treatment::{Deferred, Treatment};
 pub use writes::txn::{holds_for, holds_without_keys};
 

@@ -20,6 +20,7 @@ use super::records::tally::Tally;
 use super::refusal::Refusal;
 use super::restore::{RestoreHead, RestoreMode, Source};
 use crate::identity::MemberIds;
+use crate::times;
 
 /// Compacted revision of a store that was never compacted. The value is etcd's; `HashKV` returns it.
 pub(super) const NEVER: i64 = -1;
@@ -65,6 +66,8 @@ pub struct State {
     pub(super) timeline: Option<Timeline>,
     /// The conditions, which also do; `None` while they have their old forms.
     pub(super) conditions: Option<Conditions>,
+    /// The times of the revisions. They are in no backup and no digest.
+    pub(super) times: times::table::Table,
     /// The content of a restore that has not ended.
     pub(super) staged: Option<Box<Staged>>,
     /// The content that a restore has replaced, until the caller takes it.
@@ -184,6 +187,7 @@ impl State {
             member_ids: MemberIds::default(),
             timeline: None,
             conditions: None,
+            times: times::table::Table::default(),
             staged: None,
             former: None,
             has_leftovers: false,

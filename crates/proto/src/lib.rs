@@ -115,6 +115,13 @@ pub mod setstone {
             include!("generated/setstone.status.v1.rs");
         }
     }
+    /// When revisions were written.
+    pub mod times {
+        /// Package `setstone.times.v1`.
+        pub mod v1 {
+            include!("generated/setstone.times.v1.rs");
+        }
+    }
     /// The drain of a member before its removal.
     pub mod departures {
         /// Package `setstone.departures.v1`.
@@ -143,4 +150,5 @@ pub use setstone::repairs::v1 as repairs;
 pub use setstone::sharing::v1 as sharing;
 pub use setstone::standby::v1 as standby;
 pub use setstone::status::v1 as status;
+pub use setstone::times::v1 as times;
 pub use setstone::v1 as client;

@@ -31,6 +31,7 @@ pub(in crate::api) fn rule(method: Unary) -> Rule {
         | Unary::Alarm
         | Unary::Status
         | Unary::Usage
+        | Unary::Times
         | Unary::Member
         | Unary::Version => Rule::User,
         Unary::Range

@@ -19,6 +19,7 @@ pub(in crate::api) fn work(method: Unary) -> Work {
         | Unary::Leader
         | Unary::LeaseTimeToLive
         | Unary::LeaseLeases
+        | Unary::Times
         | Unary::Usage => Work::Read,
         Unary::Put
         | Unary::DeleteRange

@@ -23,7 +23,7 @@ const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
 /// Path after `/v3/`, service and method.
-const ROUTES: [(&str, &str, &str); 52] = [
+const ROUTES: [(&str, &str, &str); 53] = [
     ("kv/range", KV, "Range"),
     ("kv/put", KV, "Put"),
     ("kv/deleterange", KV, "DeleteRange"),
@@ -77,6 +77,7 @@ const ROUTES: [(&str, &str, &str); 52] = [
     ("election/resign", ELECTION, "Resign"),
     // Our own, for the page of keys.
     ("setstone/usage", "setstone.sharing.v1.Sharing", "Usage"),
+    ("setstone/times", "setstone.times.v1.Times", "List"),
 ];
 
 /// Returns all routes with their names.

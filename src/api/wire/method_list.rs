@@ -77,6 +77,7 @@ unary_methods! {
         Events = "setstone.v1.Members" "Events";
         Version = "setstone.v1.Members" "Version";
         Follow = "setstone.v1.Content" "Follow";
+        Times = "setstone.times.v1.Times" "List";
     }
     Status(StatusMethod) {
         Member = "setstone.status.v1.Status" "Member";

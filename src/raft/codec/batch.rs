@@ -2,6 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message;
+use prost::encoding::uint64;
 
 use super::error::CodecError;
 use super::stamp::{STAMP_BYTES, Stamp};
@@ -16,6 +17,9 @@ use crate::raft::types::RequestBatch;
 
 /// Protobuf key of the length-delimited field `requests` in `Batch`.
 const REQUESTS_KEY: u8 = (1 << 3) | 2;
+
+/// Number of the field `millis` in `Batch`.
+const MILLIS_FIELD: u32 = 2;
 
 /// A request that is about to be encoded.
 pub(crate) struct Outbound {
@@ -76,10 +80,17 @@ pub(crate) fn decode_request(encoded: &Bytes) -> Result<Request, CodecError> {
     Inbound::decode(encoded).map(|inbound| inbound.request)
 }
 
-/// Puts encoded requests into one payload, in order. Copies each of them once.
+/// Puts encoded requests into one payload without a time.
 pub fn encode_batch(requests: &[Bytes]) -> RequestBatch {
+    encode_dated_batch(requests, 0)
+}
+
+/// Puts encoded requests into one payload, in order. Copies each of them once.
+pub(crate) fn encode_dated_batch(requests: &[Bytes], millis: u64) -> RequestBatch {
+    let time = if millis == 0 { 0 } else { uint64::encoded_len(MILLIS_FIELD, &millis) };
     let body: usize =
         requests.iter().map(|request| 1 + prost::length_delimiter_len(request.len()) + request.len()).sum();
+    let body = body + time;
     let mut encoded = BytesMut::with_capacity(1 + prost::length_delimiter_len(body) + body);
     encoded.put_u8(BATCH_KEY);
     put_length(body, &mut encoded);
@@ -87,6 +98,9 @@ pub fn encode_batch(requests: &[Bytes]) -> RequestBatch {
         encoded.put_u8(REQUESTS_KEY);
         put_length(request.len(), &mut encoded);
         encoded.extend_from_slice(request);
+    }
+    if millis != 0 {
+        uint64::encode(MILLIS_FIELD, &millis, &mut encoded);
     }
     RequestBatch { encoded: encoded.freeze() }
 }
@@ -100,9 +114,19 @@ fn decode_deep<M: Nested + Default>(encoded: &Bytes) -> Result<M, CodecError> {
     Deep::decode(encoded.clone())?.whole().ok_or(CodecError::Missing("innermost transaction"))
 }
 
-/// Decodes the requests of a batch, the stamp of each, and the frames of their compressed values. Keys, frames and other
-/// values are slices of its bytes.
-pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<(Vec<Request>, Vec<Stamp>, Frames), CodecError> {
+/// The content of a batch. Keys, frames and other values are slices of its bytes.
+#[derive(Debug, Default)]
+pub(crate) struct Decoded {
+    pub(crate) requests: Vec<Request>,
+    /// The stamp of each request.
+    pub(crate) stamps: Vec<Stamp>,
+    /// The frames of their compressed values.
+    pub(crate) frames: Frames,
+    /// The leader's time in milliseconds since the Unix epoch; 0 if the entry has none.
+    pub(crate) millis: u64,
+}
+
+pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<Decoded, CodecError> {
     let Some(log::payload::Payload::Batch(batch)) = decode_deep::<log::Payload>(&batch.encoded)?.payload
     else {
         return Err(CodecError::Missing("batch"));
@@ -115,7 +139,7 @@ pub(crate) fn decode_batch(batch: &RequestBatch) -> Result<(Vec<Request>, Vec<St
         request_from_log(request)
     };
     let requests = batch.requests.into_iter().map(decode).collect::<Result<_, _>>()?;
-    Ok((requests, stamps, frames))
+    Ok(Decoded { requests, stamps, frames, millis: batch.millis })
 }
 
 /// What a request does to the content or to the level.

@@ -42,7 +42,7 @@ impl Stamp {
 mod tests {
     use super::*;
     use crate::mvcc::command::{Command, Put, Request};
-    use crate::raft::codec::{Inbound, decode_batch, encode_batch, encode_request};
+    use crate::raft::codec::{Decoded, Inbound, decode_batch, encode_batch, encode_request};
 
     #[test]
     fn a_stamp_leaves_the_request_as_it_is() {
@@ -54,7 +54,7 @@ mod tests {
         let inbound = Inbound::decode(&once).unwrap();
         assert_eq!((inbound.request, inbound.level), (request.clone(), crate::identity::FLOOR_LEVEL));
         let batch = encode_batch(&[second.put_on(once.clone(), plain.len()), plain, once]);
-        let (requests, stamps, _) = decode_batch(&batch).unwrap();
+        let Decoded { requests, stamps, .. } = decode_batch(&batch).unwrap();
         assert_eq!((requests, stamps), (vec![request; 3], vec![second, Stamp::default(), first]));
     }
 

@@ -116,7 +116,7 @@ pub(crate) fn member_ids(opened: &Opened) -> MemberIds {
     let logged = || {
         let entry = opened.log.read(1..2, limits::APPEND_BYTES).ok()?.into_iter().next()?;
         let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).ok()? else { return None };
-        codec::decode_batch(&batch).ok()?.0.into_iter().find_map(|request| match request.command {
+        codec::decode_batch(&batch).ok()?.requests.into_iter().find_map(|request| match request.command {
             Command::Cluster(ClusterCommand::SetMemberIds(ids)) => Some(ids),
             _ => None,
         })

@@ -17,7 +17,7 @@ use crate::env::{Tasks, run_blocking};
 use crate::limits::Threshold;
 use crate::mvcc::command::{Command, Compact, LogPosition, Rejection, Request};
 use crate::mvcc::{Deferred, Frames, Treatment};
-use crate::raft::codec::{self, Stamp};
+use crate::raft::codec::{self, Decoded, Stamp};
 use crate::raft::machine::operations;
 use crate::raft::types::{
     self, Entry, EntryPayload, LogId, Membership, Replies, RequestBatch, StoredMembership,
@@ -29,6 +29,8 @@ struct Prepared {
     id: LogId,
     requests: Vec<Request>,
     frames: Frames,
+    /// See [`Decoded::millis`].
+    millis: u64,
     treatments: Vec<Treatment>,
     /// Position and id of the requests whose callers wait on this member.
     own: Vec<(usize, u64)>,
@@ -86,6 +88,7 @@ impl Machine {
             id,
             requests,
             frames,
+            millis: 0,
             treatments,
             own: Vec::new(),
             has_proposed: true,
@@ -152,7 +155,7 @@ impl Machine {
     }
 
     fn prepare(&self, id: LogId, batch: &RequestBatch, has_proposed: bool) -> Result<Prepared, MachineError> {
-        let (requests, stamps, frames) = codec::decode_batch(batch).map_err(|error| {
+        let Decoded { requests, stamps, frames, millis } = codec::decode_batch(batch).map_err(|error| {
             // The member restarts. That start finds the entry too, and gives up the disk.
             tracing::warn!(entry = id.index, %error, "an entry of the log cannot be decoded");
             self.mark_damaged();
@@ -165,7 +168,7 @@ impl Machine {
             stamps().map(|(stamp, is_own)| treatment(*stamp, term, *is_own, has_proposed)).collect();
         let own =
             stamps().enumerate().filter(|(_, (_, is_own))| **is_own).map(|(at, (stamp, _))| (at, stamp.id));
-        Ok(Prepared { id, requests, frames, treatments, own: own.collect(), has_proposed })
+        Ok(Prepared { id, requests, frames, millis, treatments, own: own.collect(), has_proposed })
     }
 
     fn visits_many_keys(&self, prepared: &Prepared) -> bool {
@@ -212,11 +215,13 @@ impl Machine {
         let (before, compacted, area) = (state.revision(), state.compacted(), state.area());
         let at = LogPosition { term: id.leader_id.term, index: id.index };
         let (granted, leases) = (state.leases().newest(), state.leases().len());
+        let undated = state.before_dating();
         let mut applied = state.apply_entry(&self.history, at, requests, treatments, frames);
         if applied.is_unreadable() {
             self.mark_damaged();
             return Err(MachineError::Unreadable);
         }
+        state.date_entry(undated, prepared.millis, &mut applied.changes);
         let mut batch = storage::Batch { puts: applied.changes.puts, deletes: applied.changes.deletes };
         Self::seal(&mut batch, id, &state);
         self.commit(batch)?;

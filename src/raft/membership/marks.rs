@@ -24,7 +24,7 @@ pub(in crate::raft) fn add_from(
     marks: &mut BTreeMap<NodeId, Mark>,
 ) -> Result<Option<Level>, CodecError> {
     let mut raised = None;
-    for request in codec::decode_batch(batch)?.0 {
+    for request in codec::decode_batch(batch)?.requests {
         match request.command {
             Command::Cluster(ClusterCommand::Marks(found)) => {
                 for (id, mark) in found {

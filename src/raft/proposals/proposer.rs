@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::pace::Pace;
+use crate::env::Clock;
 use crate::error::Error;
 use crate::limits;
 use crate::metrics::Metrics;
@@ -230,6 +231,7 @@ pub(crate) async fn run(
     (space, is_full): (Arc<FreeSpace>, impl Fn() -> bool),
     metrics: Metrics,
     (times, round_trips): (EntryTimes, RoundTrips),
+    clock: Arc<dyn Clock>,
     cancel: CancellationToken,
 ) {
     let mut pace = Pace::new();
@@ -261,7 +263,7 @@ pub(crate) async fn run(
         }
         let in_flight = pace.note(batch.len());
         let requests: Vec<Bytes> = batch.iter().map(|pending| pending.request.clone()).collect();
-        let data = codec::encode_batch(&requests);
+        let data = codec::encode_dated_batch(&requests, clock.unix_millis().max(1));
         let raw_bytes: usize = batch.iter().map(|pending| pending.held.bytes).sum();
         let checked = while_leading(&liveness, space.propose(raw_bytes.max(data.encoded.len()) as u64));
         if cancel.run_until_cancelled(checked).await == Some(false) {

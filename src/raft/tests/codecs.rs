@@ -328,15 +328,19 @@ fn an_outcome() -> impl Strategy<Value = Outcome> {
 
 proptest! {
     #[test]
-    fn requests_come_back_and_the_batch_is_what_prost_writes(requests in vec(a_request(), 1..5)) {
+    fn requests_come_back_and_the_batch_is_what_prost_writes(
+        requests in vec(a_request(), 1..5),
+        millis in prop_oneof![Just(0), any::<u64>()],
+    ) {
         let encoded: Vec<_> = requests.iter().cloned().map(codec::encode_request).collect();
-        let batch = codec::encode_batch(&encoded);
-        prop_assert_eq!(codec::decode_batch(&batch).unwrap().0, requests);
+        let batch = codec::encode_dated_batch(&encoded, millis);
+        let decoded = codec::decode_batch(&batch).unwrap();
+        prop_assert_eq!((decoded.requests, decoded.millis), (requests, millis));
         for request in &encoded {
             prop_assert!(codec::decode_request(request).is_ok());
         }
         let parts = encoded.iter().map(|part| log::Request::decode(part.clone()).unwrap()).collect();
-        let payload = log::payload::Payload::Batch(log::Batch { requests: parts });
+        let payload = log::payload::Payload::Batch(log::Batch { requests: parts, millis });
         let whole = log::Payload { payload: Some(payload) }.encode_to_vec();
         prop_assert_eq!(&batch.encoded[..], &whole[..]);
         let read = codec::decode_payload(batch.encoded.clone()).unwrap();

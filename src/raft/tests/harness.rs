@@ -378,7 +378,7 @@ pub fn logged(consensus: &Consensus) -> Vec<(u64, Command)> {
     let first = consensus.core.log().first_last().map_or(0, |(first, _)| first);
     for entry in consensus.core.log().read(first..u64::MAX, usize::MAX).unwrap() {
         if let EntryPayload::Normal(batch) = codec::decode_payload(entry.payload).unwrap() {
-            let requests = codec::decode_batch(&batch).unwrap().0;
+            let requests = codec::decode_batch(&batch).unwrap().requests;
             commands.extend(requests.into_iter().map(|request| (entry.id.index, request.command)));
         }
     }

@@ -137,6 +137,7 @@ fn start_proposer(core: &Core, peers: &Peers, free_space: &Arc<FreeSpace>, times
         (free_space.clone(), refuses),
         core.metrics().clone(),
         (times, peers.state().round_trips.clone()),
+        core.clock().clone(),
         core.stopping().clone(),
     );
     let (supervisor, tasks) = core.task_owner();

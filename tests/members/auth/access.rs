@@ -24,7 +24,7 @@ const OWN: [&str; 12] = [
 /// Methods that need no user.
 const FREE: [&str; 2] = ["Auth/Authenticate", "Auth/AuthStatus"];
 /// Methods that need a user, but no permission.
-const USER: [&str; 10] = [
+const USER: [&str; 11] = [
     "Cluster/MemberList",
     "Lease/LeaseGrant",
     "Lease/LeaseLeases",
@@ -38,6 +38,7 @@ const USER: [&str; 10] = [
     "setstone.status.v1.Status/Member",
     // It counts only the keys that the user may read.
     "setstone.sharing.v1.Sharing/Usage",
+    "setstone.times.v1.Times/List",
 ];
 
 /// Returns every method that the server lists, so that the test cannot miss one.

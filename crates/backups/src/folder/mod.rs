@@ -8,7 +8,7 @@
 //! | `catalog` | what a folder holds |
 //! | `lineage` | which history continues which, and which one a restore takes |
 //! | `history` | the backups and pieces of one history |
-//! | `windows`, `times` | which times in the names can be trusted; the state that a time selects |
+//! | `times` | the state that a time selects |
 //! | `at`, `choice` | what a user asks for, and the uploads that lead to it |
 //! | `calendar` | the age of backups, and those that stay for their day, week or month |
 //! | `audit`, `retention` | whether a restore gives a cluster's newest upload; what may be removed |
@@ -46,7 +46,6 @@ mod tests;
 mod times;
 mod tip;
 pub mod uploader;
-mod windows;
 
 pub use at::{At, Only, Wanted};
 pub use audit::{Expected, Verdict, audit};

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use setstone_mvcc::times::windows::{Claim, TOLERANCE, Window, windows};
+
 use super::catalog::Undecided;
 use super::history::{FullBackup, History, RestorePath, UsedPart};
 use super::names::{PieceName, time};
 use super::notes::Branch;
-use super::windows::{Claim, TOLERANCE, Window, windows};
 use crate::identity::ClusterId;
 use crate::limits;
 

@@ -129,6 +129,7 @@ impl State {
         let (area, restored, restoring) = (*area, *restored, restoring.take());
         let (cluster, timeline) = (std::mem::take(cluster), first.content.timeline);
         let conditions = first.content.conditions.take();
+        let times = std::mem::take(&mut first.content.times);
         let Loaded { mut state, unleased, .. } = if area == Area::FIRST {
             first.load_history(history, area, copy, gaps)?
         } else {
@@ -145,6 +146,7 @@ impl State {
             state.staged = Some(Box::new(Staged { restoring, content, last, unleased }));
         }
         state.member_ids = member_ids;
+        state.times = times;
         (state.cluster, state.restored, state.has_leftovers) = (cluster, restored, true);
         (state.timeline, state.conditions) = (timeline, conditions);
         Ok(state)
@@ -207,6 +209,7 @@ impl Small {
             Item::Area(area, restored) => (self.area, self.restored) = (area, restored),
             Item::Restoring(restoring) => self.restoring = Some(restoring),
             Item::Timeline(timeline) => content.timeline = Some(timeline),
+            Item::Time(row) => content.times.load(row),
             Item::Conditions(conditions) => content.conditions = Some(*conditions),
             Item::Following(source) => content.following = Some(source),
         }

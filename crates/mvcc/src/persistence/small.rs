@@ -17,6 +17,7 @@ use crate::records::layout;
 use crate::records::sealed::{self, Damage, Kind};
 use crate::restore::{RestoreHead, RestoreMode, Source};
 use crate::state::{Progress, Restoring};
+use crate::times::table::Row;
 use crate::{Revision, auth};
 
 /// Encodes the compacted revision. Like the functions below, it returns the key and the value of the item.
@@ -73,6 +74,10 @@ pub(crate) fn member_ids(ids: MemberIds) -> (Bytes, Bytes) {
 pub(crate) fn timeline(timeline: Timeline) -> (Bytes, Bytes) {
     let Timeline { cluster, id, parent, term, start, fork, users } = timeline;
     item(layout::TIMELINE, &[cluster.0, id, parent, term, start as u64, fork as u64, users])
+}
+
+pub(crate) fn time(row: Row) -> (Bytes, Bytes) {
+    item(&layout::time_key(row.first), &[row.from, row.to])
 }
 
 pub(crate) fn event(number: u64, event: &ClusterEvent) -> (Bytes, Bytes) {
@@ -149,6 +154,7 @@ pub(crate) enum Item {
     Restoring(Restoring),
     Following(Source),
     Timeline(Timeline),
+    Time(Row),
     Conditions(Box<Conditions>),
 }
 
@@ -208,6 +214,10 @@ fn read_one_of_many(key: &[u8], body: &[u8]) -> Result<Item, Damage> {
     }
     if let Some(number) = layout::event_number(key) {
         return Ok(Item::Event(number, read_event(body)?));
+    }
+    if let Some(first) = layout::time_revision(key) {
+        let [from, to] = numbers(body)?;
+        return if from <= to { Ok(Item::Time(Row { first, from, to })) } else { Err(Damage::Number) };
     }
     if let Some(id) = layout::lease_id(key) {
         return Ok(Item::Lease(id, read_lease(body)?));

@@ -18,6 +18,7 @@ impl State {
     pub fn small_state(&self) -> Vec<(Bytes, Bytes)> {
         let mut items = self.stored_content();
         items.extend(self.cluster_items());
+        items.extend(self.times.rows().map(small::time));
         if self.area != Area::FIRST || self.restored != 0 {
             items.push(small::area(self.area, self.restored));
         }
@@ -51,7 +52,7 @@ impl State {
     }
 
     /// Returns the small state as [`State::small_state`] does, as if the content had never been replaced and
-    /// no restore were open. Keys of records must be passed through [`Area::strip`].
+    /// no restore were open, and without the times of revisions. Keys of records must be passed through [`Area::strip`].
     pub fn plain_small_state(&self) -> Vec<(Bytes, Bytes)> {
         let mut items = self.content_items();
         items.extend(self.cluster_items());

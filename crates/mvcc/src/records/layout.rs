@@ -25,6 +25,7 @@
 //! | `sr` part (2) name | a role with its permissions, split into parts |
 //! | `st` | whether authentication is enabled, and the auth revision |
 //! | `su` part (2) name | a user with the names of its roles, split into parts |
+//! | `sw` revision (8) | when the revisions from this one on were written, from level 7 on |
 //! | `sx` | a restore that has not ended |
 //! | `t` area (8) key | the small state `key` of another area than 0 |
 //!
@@ -78,6 +79,9 @@ pub(crate) const LIMIT: &[u8] = b"sq";
 /// Prefix of the key of a mark.
 pub(super) const MARK: &[u8] = b"sm";
 
+/// Prefix of the key of a row of times.
+const TIME: &[u8] = b"sw";
+
 /// Key of the area of the present content.
 pub(crate) const AREA: &[u8] = b"sn";
 /// Key of a restore that has not ended.
@@ -112,6 +116,16 @@ pub(crate) fn content_spans() -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
         }
         (begin.to_vec(), end)
     })
+}
+
+/// Returns the key of the row of times that begins at a revision.
+pub(crate) fn time_key(first: i64) -> Vec<u8> {
+    [TIME, &first.to_be_bytes()].concat()
+}
+
+/// Returns the revision in the key of a row of times.
+pub(crate) fn time_revision(key: &[u8]) -> Option<i64> {
+    Some(i64::from_be_bytes(key.strip_prefix(TIME)?.try_into().ok()?))
 }
 
 /// Returns the span `[from, to)` of the small state.

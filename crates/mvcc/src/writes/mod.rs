@@ -8,10 +8,12 @@
 //! * `role_run`: the steps that change the cluster's role
 //! * `follow`: repeats the changes of another store
 //! * `apply`: all commands of an entry
+//! * `dating`: the time of an entry
 
 pub(super) mod apply;
 pub(super) mod command_reads;
 pub(super) mod condition_run;
+pub(super) mod dating;
 pub(super) mod entry_run;
 pub(super) mod follow;
 pub(super) mod role_run;

@@ -111,6 +111,9 @@ pub struct Blank {}
 pub struct Batch {
     #[prost(message, repeated, tag = "1")]
     pub requests: ::prost::alloc::vec::Vec<Request>,
+    /// When the leader proposed the entry, in milliseconds since the Unix epoch. It has an effect from level 7.
+    #[prost(uint64, tag = "2")]
+    pub millis: u64,
 }
 /// Voters and learners.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -99,6 +99,7 @@ static SHAPES: &[&[Field]] = &[
     &[Field { tag: 2, holds: Holds::Messages, inner: 97 }, ], // setstone.sharing.v1.LoadResponse
     &[Field { tag: 2, holds: Holds::Messages, inner: 0 }, ], // setstone.sharing.v1.LoadPeriod
     &[Field { tag: 2, holds: Holds::Messages, inner: 0 }, ], // setstone.sharing.v1.LimitsResponse
+    &[Field { tag: 2, holds: Holds::Messages, inner: 0 }, ], // setstone.times.v1.ListTimesResponse
 ];
 impl Listed for super::etcdserverpb::AlarmRequest { const NAME: &str = "etcdserverpb.AlarmRequest"; const SHAPE: usize = 0; }
 impl Listed for super::etcdserverpb::AlarmResponse { const NAME: &str = "etcdserverpb.AlarmResponse"; const SHAPE: usize = 0; }
@@ -248,6 +249,8 @@ impl Listed for super::setstone::status::v1::Findings { const NAME: &str = "sets
 impl Listed for super::setstone::status::v1::MemberRequest { const NAME: &str = "setstone.status.v1.MemberRequest"; const SHAPE: usize = 0; }
 impl Listed for super::setstone::status::v1::MemberResponse { const NAME: &str = "setstone.status.v1.MemberResponse"; const SHAPE: usize = 0; }
 impl Listed for super::setstone::status::v1::StandbyRequest { const NAME: &str = "setstone.status.v1.StandbyRequest"; const SHAPE: usize = 0; }
+impl Listed for super::setstone::times::v1::ListTimesRequest { const NAME: &str = "setstone.times.v1.ListTimesRequest"; const SHAPE: usize = 0; }
+impl Listed for super::setstone::times::v1::ListTimesResponse { const NAME: &str = "setstone.times.v1.ListTimesResponse"; const SHAPE: usize = 0; }
 impl Listed for super::setstone::v1::EventsRequest { const NAME: &str = "setstone.v1.EventsRequest"; const SHAPE: usize = 0; }
 impl Listed for super::setstone::v1::EventsResponse { const NAME: &str = "setstone.v1.EventsResponse"; const SHAPE: usize = 0; }
 impl Listed for super::setstone::v1::FollowRequest { const NAME: &str = "setstone.v1.FollowRequest"; const SHAPE: usize = 32; }

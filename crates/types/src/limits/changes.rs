@@ -44,7 +44,7 @@ pub const MEND_PAUSE_MAX: Duration = Duration::from_hours(1);
 pub const UPLOAD_POLL: Duration = Duration::from_millis(20);
 /// Maximum difference between a time that `--at` names and the time of the state that it gives.
 pub const TIME_ACCURACY: Duration = Duration::from_secs(5);
-/// Step of the clock, within a process or between two leaders, that the times of uploads tolerate. With `LOOK_LATE`
+/// Step of the clock, within a process or between two leaders, that the times of uploads and revisions tolerate. With `LOOK_LATE`
 /// it makes up [`TIME_ACCURACY`].
 pub const CLOCK_STEP: Duration = Duration::from_secs(2);
 /// Interval at which a member without a key lists a folder that is or may become encrypted, and tries to hand over.

@@ -1,4 +1,4 @@
-//! Times on slow links and disks (`docs/design/time.md`).
+//! Times on slow links and disks (`docs/design/time.md`), and the times of revisions.
 
 use std::time::Duration;
 
@@ -33,3 +33,8 @@ pub const PROGRESS_FILE_BYTES: usize = 1 << 20;
 /// Time for which a follower remembers a leader that seemed to have ended. Proxies that restart again and again cause at
 /// most one early election in this time.
 pub const SUSPECT_MEMORY: Duration = Duration::from_mins(1);
+
+/// Maximum number of rows in the table of revisions and their times. Each second with a write adds one.
+pub const TIME_ROWS: usize = 16_384;
+/// Number of the newest rows, which are never thinned. They cover two hours of continuous writes.
+pub const TIME_ROWS_EXACT: usize = 8_192;

@@ -12,15 +12,17 @@ function historyShape(entry, history, isEditing) {
   const shown = entry.chosen ?? entry.current;
   const rows = changes.map((change) => {
     const key = String(change.revision);
-    if (change.version === 0) return h("li", { key, class: "quiet" }, `Revision ${key}: deleted`);
+    const span = history.times.get(change);
+    const time = span && h("span", { key: "time", class: "quiet written" }, ` ${spanText(span)}`);
+    if (change.version === 0) return h("li", { key, class: "quiet" }, h("span", { class: "what" }, `Revision ${key}: deleted`), time);
     const label = `Revision ${key}: ${count(change.value.length, "byte")}`;
     // The editor hides the view, so the values open in place.
-    if (isEditing) return h("li", { key }, h("details", {}, h("summary", {}, label), h("pre", {}, startOfValue(change))));
+    if (isEditing) return h("li", { key }, h("details", {}, h("summary", {}, h("span", { class: "what" }, label), time), h("pre", {}, startOfValue(change))));
     const choose = () => {
       entry.chosen = change.revision === entry.current?.revision ? null : change;
       entry.saved = 0n;
     };
-    return h("li", { key }, button(label, choose, { class: "link", "aria-current": change.revision === shown?.revision && "true" }));
+    return h("li", { key }, button(label, choose, { class: "link what", "aria-current": change.revision === shown?.revision && "true" }), time);
   });
   const readAgain = () => {
     entry.history = null;
@@ -40,6 +42,14 @@ function historyShape(entry, history, isEditing) {
       : button("Show older revisions", readOn, { id: "older", "aria-busy": String(lacksRevisions(entry, history)) }),
     history.at && changes.length > 1 && h("p", { id: "checked", class: "quiet" },
       `Checked for compaction at ${timeText(history.at)}. `, repeatButton("Check now", [history])));
+}
+
+/** @param {TimeSpan} span */
+function spanText({ from_millis, to_millis }) {
+  if (!to_millis) return "at an unknown time";
+  const [from, to] = [from_millis ?? 0, to_millis].map((millis) => timeText(new Date(Number(millis))));
+  if (!from_millis) return `before ${to}`;
+  return from === to ? `at ${to}` : `between ${from} and ${to}`;
 }
 
 /** Number of bytes of each revision that the editor shows below it. */

@@ -79,6 +79,8 @@ function readEntry(session, entry, editor) {
   } else if (history.isDue) {
     run(session, history.job, (signal) => dropCompacted(session, entry.key, history, signal));
   }
+  const undated = history.changes.filter((change) => !history.times.has(change));
+  if (undated.length > 0) run(session, history.dating, (signal) => readTimes(session, history, undated, signal));
   const ids = [entry.chosen ?? entry.current, editor?.base].flatMap((pair) => (pair?.lease ? [pair.lease] : []));
   for (const id of entry.leases.keys()) if (!ids.includes(id)) entry.leases.delete(id);
   for (const id of ids) {
@@ -107,7 +109,10 @@ async function readPair(session, entry, signal, missed) {
   const answer = await readCurrent(session, spanOf(session, entry.key), { key }, signal);
   const pair = pairOf(answer);
   const asOf = revisionOf(answer);
-  entry.history = { changes: pair ? [pair] : [], asOf, newer: 0, isComplete: false, at: new Date(), isDue: false, job: newJob() };
+  entry.history = {
+    changes: pair ? [pair] : [], asOf, newer: 0, isComplete: false, at: new Date(), isDue: false, job: newJob(),
+    times: new WeakMap(), dating: newJob(),
+  };
   learn(session, entry, pair, asOf);
   for (const change of missed) changeEntry(session, entry, change);
 }
@@ -126,6 +131,22 @@ async function readOlder(session, key, history, signal) {
   const older = await (wasAbsent ? lastDeletion : pairAt)(session, key, revision, signal);
   if (older) history.changes.push(older);
   else history.isComplete = true;
+}
+
+/**
+ * @param {Session} session
+ * @param {Revisions} history
+ * @param {Change[]} changes the newest first
+ * @param {AbortSignal} signal
+ */
+async function readTimes(session, history, changes, signal) {
+  const request = { first_revision: changes.at(-1)?.revision, last_revision: changes[0].revision };
+  /** @type {{ spans?: TimeSpan[] }} */
+  const { spans = [] } = await call(session, "setstone/times", request, signal);
+  for (const change of changes) {
+    const span = spans.find(({ last_revision = 0 }) => BigInt(last_revision) >= change.revision);
+    history.times.set(change, span && BigInt(span.first_revision ?? 0) <= change.revision ? span : {});
+  }
 }
 
 /**

@@ -120,6 +120,13 @@
  * @property {Date | null} at when the store was last known to have the oldest change
  * @property {boolean} isDue whether that is to be checked
  * @property {Job} job
+ * @property {WeakMap<Change, TimeSpan>} times when the changes were written, as far as that was read
+ * @property {Job} dating reads these times
+ */
+
+/**
+ * Revisions with the times of the first and the last one. The gateway omits a time that is unknown.
+ * @typedef {{ first_revision?: string, last_revision?: string, from_millis?: string, to_millis?: string }} TimeSpan
  */
 
 /** @typedef {"json" | "text" | "hex"} Form */

@@ -12,7 +12,7 @@ use setstone::Error;
 use setstone::client::{Answer, Client, Connection};
 use setstone::internal::embedded::cluster_calls::leader;
 use setstone_backups::folder::names::{Descent, time};
-use setstone_backups::folder::{At, Folder, Saved};
+use setstone_backups::folder::{Folder, Saved};
 use setstone_backups::place::{Place, PlaceError, Places};
 use setstone_backups::{self as backups, Content, Survey};
 use setstone_env::Clock as _;
@@ -24,6 +24,7 @@ use super::restore_keys::{Flags, KeyOptions, Target};
 use crate::Global;
 use crate::exit::{Exit, Failure};
 use crate::inputs::saved::{KeyOption, Moment};
+use crate::inputs::times;
 use crate::printing::output;
 use crate::printing::progress::Working;
 
@@ -39,7 +40,7 @@ Examples:
   setstone --endpoints a:2379,b:2379,c:2379 snapshot restore backup.db
   setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --dry-run
   setstone snapshot restore s3://backups/production --at 2026-01-31T06:00:00Z --prefix /app/
-  setstone snapshot restore --at 4711 --prefix /app/       from the store's own history
+  setstone snapshot restore --at '1 hour ago' --prefix /app/       from the store's own history
   setstone snapshot restore s3://backups/production --at '1 hour ago' --prefix /app/ --overwrite --prune";
 
 #[derive(Args, Clone, Debug)]
@@ -54,7 +55,7 @@ pub(crate) struct Arguments {
     moment: Moment,
     #[command(flatten)]
     keys: KeyOption,
-    /// Bring back only the missing keys that start with this. Without WHERE, from the revision --at of the store itself
+    /// Bring back only the missing keys that start with this. Without WHERE, from the store's own history at --at
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<std::ffi::OsString>,
     /// With --prefix: also give existing keys their saved value
@@ -165,12 +166,12 @@ async fn restore_prefix(
             let saved = arguments.moment.fetch(&arguments.keys.places(), place).await?;
             target.restore_backup(&saved, out).await
         }
-        (None, Some(At::Revision(revision))) => {
-            Target::open(options, global).await?.restore_history(revision, out).await
+        (None, Some(at)) => {
+            let target = Target::open(options, global).await?;
+            let revision = times::revision_at(&target.client, at).await?;
+            target.restore_history(revision, out).await
         }
-        (None, _) => Err(Failure::usage(
-            "name a backup, or a revision of the store with --at; the store knows no times",
-        )),
+        (None, None) => Err(Failure::usage("name a backup, or a time or revision of the store with --at")),
     }
 }
 

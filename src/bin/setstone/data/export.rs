@@ -5,11 +5,13 @@ use std::io::{IsTerminal as _, Write};
 use clap::Args;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
 use setstone::client::{KeyValue, Range};
+use setstone_backups::folder::At;
 
 use super::prefix_read;
 use super::reader::Reader;
 use crate::Global;
 use crate::exit::{Exit, Failure};
+use crate::inputs::times;
 use crate::printing::output::counted;
 use crate::printing::progress::Working;
 use crate::printing::text::{Encoding, write_json};
@@ -25,13 +27,17 @@ UTF-8 appear as hexadecimal digits, in key_hex or value_hex.
 
 Examples:
   setstone export /app/ > app.jsonl
-  setstone export '' --rev 4711        all keys, as they were then")]
+  setstone export '' --rev 4711        all keys, as they were then
+  setstone export /app/ --at '1 hour ago'")]
 pub(crate) struct Arguments {
     /// Start of the keys; '' selects all keys
     prefix: String,
     /// Revision to read at; 0 means the latest
     #[arg(long, value_name = "REVISION", default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
     rev: i64,
+    /// Time to read at, such as 2026-01-31T06:00:00Z or '10 minutes ago'
+    #[arg(long, value_name = "TIME", conflicts_with = "rev")]
+    at: Option<At>,
     /// Read the prefix, and print all keys and values, as hexadecimal digits
     #[arg(long)]
     hex: bool,
@@ -68,6 +74,9 @@ async fn export(arguments: &Arguments, global: &Global, out: &mut dyn Write) -> 
     let encoding = Encoding::from_flag(arguments.hex);
     let mut range = prefix_read::range(&encoding.decode(&arguments.prefix)?, arguments.rev);
     let mut reader = Reader::new(global)?;
+    if let Some(at) = arguments.at {
+        range.revision = times::revision_at(&reader.client, at).await?;
+    }
     let working = Working::on("exporting the keys");
     let mut out = working.above(out);
     // A range without keys has no page that tells its revision. This read also finds out whether the cluster is a standby.

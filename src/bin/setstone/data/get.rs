@@ -5,6 +5,7 @@ use std::io::{IsTerminal, Write};
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use setstone::client::{Answer, Client, Consistency, KeyValue};
+use setstone_backups::folder::At;
 use setstone_client::internal::pages::Remaining;
 use setstone_mvcc::command::{Range, RangeResult, SortOrder, SortTarget};
 
@@ -13,6 +14,7 @@ use crate::Global;
 use crate::etcdctl::member::consistency;
 use crate::exit::{Exit, Failure};
 use crate::inputs::keys::Keys;
+use crate::inputs::times;
 use crate::printing::output::{counted, header_json};
 use crate::printing::pairs::{self, pair_json};
 use crate::printing::text::{Encoding, for_output, to_hex, write_json};
@@ -30,6 +32,7 @@ Examples:
   setstone get --prefix '' --keys-only          all keys
   setstone get a m                              keys from a up to, but not including, m
   setstone get color --rev 12 --json
+  setstone get color --at '1 hour ago'
   setstone get config --value-only > config.yaml        exactly what was written
 
 A long list shows one revision. It is printed while it arrives, unless it is sorted, filtered or
@@ -43,6 +46,9 @@ pub(crate) struct Arguments {
     /// Revision to read at; 0 means the latest
     #[arg(long, value_name = "REVISION", default_value_t = 0, value_parser = clap::value_parser!(i64).range(0..))]
     pub rev: i64,
+    /// Time to read at, such as 2026-01-31T06:00:00Z or '10 minutes ago'
+    #[arg(long, value_name = "TIME", conflicts_with = "rev")]
+    pub at: Option<At>,
     /// Field to sort by
     #[arg(long, value_enum, ignore_case = true, default_value_t = SortBy::Key)]
     pub sort_by: SortBy,
@@ -165,7 +171,10 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
     if arguments.wants_values() && (global.json || format.is_some_and(|format| format != Format::Simple)) {
         return Err(Failure::usage("--value-only prints no JSON and no fields; remove one of the options"));
     }
-    let (client, range) = (global.client()?, arguments.request()?);
+    let (client, mut range) = (global.client()?, arguments.request()?);
+    if let Some(at) = arguments.at {
+        range.revision = times::revision_at(&client, at).await?;
+    }
     // A script for etcdctl may read slowly. It gets one answer, as from etcdctl, which no compaction can cut short.
     let in_pages = format.is_none()
         && !arguments.keys.is_single()

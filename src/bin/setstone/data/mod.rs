@@ -6,7 +6,7 @@
 //! * `txn_script`, `txn`: transactions
 //! * `watch`, `watch_lines`: watches, from arguments and from standard input
 //! * `lease`, `lock_guard`, `lock`, `elect`: leases, locks and elections
-//! * `history`, `compact`: the revisions of a key, and their removal
+//! * `history`, `compact`: the changes of keys, and their removal
 //! * `limit`, `du`: prefix limits, and what fills the store
 
 pub(super) mod compact;

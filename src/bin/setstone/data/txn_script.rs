@@ -236,6 +236,9 @@ fn operation(text: &str, dialect: Dialect, parser: &mut Command) -> Result<TxnOp
         Operation::Del(arguments) if is_ambiguous_range(&arguments.keys, &words, text, dialect) => {
             return Err("this would delete an ambiguous range; put each key in quotes as a whole".into());
         }
+        Operation::Get(get::Arguments { at: Some(_), .. }) => {
+            return Err("a transaction cannot read at a time; use --rev".into());
+        }
         Operation::Get(arguments) => arguments.request().map(TxnOp::Range),
         Operation::Put(put::Arguments { ttl: Some(_), .. }) => {
             return Err(

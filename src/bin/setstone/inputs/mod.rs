@@ -1,6 +1,7 @@
 //! The arguments and other inputs that commands share.
 //!
 //! * `keys`, `named`, `saved`: keys, members, and a state in a folder of backups
+//! * `times`: times in the history of the store
 //! * `settings`: the sources of a member's settings
 //! * `credentials`, `tls`: user and password; TLS
 //! * `services`, `endpoint_check`: endpoints from SRV records; the warning about endpoints of two clusters
@@ -13,5 +14,6 @@ pub(super) mod named;
 pub(super) mod saved;
 pub(super) mod services;
 pub(super) mod settings;
+pub(super) mod times;
 pub(super) mod tls;
 pub(crate) mod words;

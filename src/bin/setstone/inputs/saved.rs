@@ -37,7 +37,7 @@ impl KeyOption {
 
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Moment {
-    /// In a folder: a revision, or a time such as 2026-01-31T06:00:00Z or '10 minutes ago'. Without it, the newest upload
+    /// A revision, or a time such as 2026-01-31T06:00:00Z or '10 minutes ago'. Without it, the newest upload of a folder
     #[arg(long, value_name = "TIME|REVISION")]
     pub at: Option<At>,
     /// In a folder: use only the backups of this cluster, or of this history of it

@@ -177,6 +177,16 @@ module.exports = {
     await tab.hasHistory([second, '6 bytes'], [deleted, 'deleted'], [first, '3 bytes']);
   },
 
+  async the_history_shows_when_each_revision_was_written({ member, open }) {
+    await member.put('k', 'old');
+    const tab = await open('k');
+    await tab.shows('old');
+    const revision = await member.put('k', 'new');
+    const { spans } = await member.call('setstone/times', { first_revision: revision });
+    const time = await tab.page.evaluate(`new Date(${spans.at(-1).to_millis}).toLocaleTimeString()`);
+    await tab.page.locator('#history li').first().getByText(time).waitFor();
+  },
+
   async a_deleted_key_has_its_history({ member, open }) {
     const rows = [];
     for (const value of ['one', 'second']) {

@@ -147,7 +147,7 @@ class Tab {
   lists = (selector, texts) => until(() => this.page.locator(selector).filter({ visible: true }).allTextContents(), texts);
   hasTree = (...names) => until(() => this.page.getByRole('treeitem').evaluateAll((all) => all.map((item) => item.ariaLabel)), names);
   hasMatches = (...keys) => this.lists('#found li', keys);
-  hasHistory = (...rows) => this.lists('#history li', rows.map(([revision, what]) => `Revision ${revision}: ${what}`));
+  hasHistory = (...rows) => this.lists('#history .what', rows.map(([revision, what]) => `Revision ${revision}: ${what}`));
 
   link = (name) => this.page.getByRole('link', { name, exact: true });
   isAt = (place) => until(() => this.page.evaluate('location.hash'), place);

@@ -217,6 +217,8 @@ impl State {
         content.member_ids = self.member_ids;
         content.cluster = std::mem::take(&mut self.cluster);
         content.conditions = self.conditions.take();
+        // `date_entry` removes them, also from the engine.
+        content.times = std::mem::take(&mut self.times);
         (content.restored, content.has_leftovers, content.timeline) = (id, true, self.timeline);
         let former = std::mem::replace(self, content);
         self.former = Some(Box::new(former));

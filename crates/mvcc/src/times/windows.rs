@@ -1,43 +1,42 @@
-//! Which of the times in the names of uploads can be trusted. Pure.
+//! Which times of a history can be trusted: those of revisions, and those in the names of uploads.
 //!
-//! Descent and revisions have put the uploads in order already. If a later upload has an earlier time, one of two clocks
-//! was wrong, and the times between both select nothing. A time in the future, or before all others, is the wrong one of
-//! the two.
+//! The history is in order already. If a later part has an earlier time, one of two clocks was wrong, and the times
+//! between both select nothing. A time in the future, or before all others, is the wrong one of the two.
 
 use crate::limits;
 
 /// Milliseconds by which two clocks may differ without a contradiction.
-pub(super) const TOLERANCE: u64 = limits::CLOCK_STEP.as_millis() as u64;
+pub const TOLERANCE: u64 = limits::CLOCK_STEP.as_millis() as u64;
 
 /// The times from `from` to `to`, both included, in milliseconds since the Unix epoch.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Window {
-    pub(super) from: u64,
-    pub(super) to: u64,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Window {
+    pub from: u64,
+    pub to: u64,
 }
 
 impl Window {
-    pub(super) fn is_empty(self) -> bool {
+    pub fn is_empty(self) -> bool {
         self.from > self.to
     }
 
     /// Returns whether a time is in the window, or at most `after` milliseconds after it.
-    pub(super) fn covers(self, millis: u64, after: u64) -> bool {
+    pub fn covers(self, millis: u64, after: u64) -> bool {
         (self.from..=self.to + after).contains(&millis)
     }
 }
 
-/// What one clock says about a full backup, or about a run of pieces.
+/// What one clock says about some revisions, a full backup, or a run of pieces.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Claim {
-    /// From the time of the first upload to that of the last one.
-    pub(super) times: Window,
+pub struct Claim {
+    /// From the time of its first state to that of its last one.
+    pub times: Window,
     /// Whether the state of the previous claim lasted until this one begins.
-    pub(super) follows_without_gap: bool,
+    pub follows_without_gap: bool,
 }
 
 /// Returns for each claim the times that select one of its states. The claims are in the order of the history.
-pub(super) fn windows(claims: &[Claim], now: u64) -> Vec<Option<Window>> {
+pub fn windows(claims: &[Claim], now: u64) -> Vec<Option<Window>> {
     let starts = trusted_starts(claims, now);
     let ends = trusted_ends(claims, now);
     let trusted = starts.into_iter().zip(ends).map(|(from, to)| Window { from, to });
@@ -87,6 +86,6 @@ fn trusted_ends(claims: &[Claim], now: u64) -> Vec<u64> {
     ends
 }
 
-fn has_passed(millis: u64, now: u64) -> bool {
+pub(super) fn has_passed(millis: u64, now: u64) -> bool {
     millis <= now.saturating_add(TOLERANCE)
 }
