@@ -129,7 +129,10 @@ fn write_member_messages(out: &Path) {
     for file in &mut compiled.file {
         // The calls of the second kind are made and served by their paths.
         if CLIENT_PACKAGES.contains(&file.package())
-            || matches!(file.package(), "setstone.sharing.v1" | "setstone.standby.v1" | "setstone.status.v1" | "setstone.times.v1")
+            || matches!(
+                file.package(),
+                "setstone.sharing.v1" | "setstone.standby.v1" | "setstone.status.v1" | "setstone.times.v1"
+            )
         {
             file.service.clear();
         }

@@ -21,7 +21,9 @@ use self::auth::{auth_from_log, auth_to_log};
 #[cfg(any(test, feature = "simulation"))]
 pub(crate) use self::batch::decode_request;
 pub use self::batch::encode_batch;
-pub(crate) use self::batch::{Decoded, Effect, Inbound, Outbound, decode_batch, effects, encode_dated_batch, encode_request};
+pub(crate) use self::batch::{
+    Decoded, Effect, Inbound, Outbound, decode_batch, effects, encode_dated_batch, encode_request,
+};
 pub(crate) use self::conditions::{findings_from_wire, findings_to_wire};
 pub use self::error::CodecError;
 pub(crate) use self::items::item_from_content;

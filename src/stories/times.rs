@@ -7,13 +7,15 @@ use setstone_client::internal;
 use super::Cluster;
 use crate::client::{Kv, Remote};
 use crate::proto::content::Head;
-use crate::proto::times::{ListTimesRequest, TimeSpan, ListTimesResponse};
+use crate::proto::times::{ListTimesRequest, ListTimesResponse, TimeSpan};
 use crate::world::{advance, apply, story};
 
 async fn spans(cluster: &Cluster, member: usize) -> Vec<TimeSpan> {
     let client = Remote::new(&cluster.address(member).to_string(), &cluster.options()).unwrap();
     let answer: ListTimesResponse =
-        internal::call(&client, "/setstone.times.v1.Times/List", false, ListTimesRequest::default()).await.unwrap();
+        internal::call(&client, "/setstone.times.v1.Times/List", false, ListTimesRequest::default())
+            .await
+            .unwrap();
     answer.spans
 }
 

@@ -47,7 +47,6 @@ mod restore_keys;
 mod rollouts;
 mod secrets;
 mod sharing;
-mod times;
 mod slow;
 mod standby;
 mod standby_commands;
@@ -57,6 +56,7 @@ mod strange;
 mod switchovers;
 #[cfg(target_os = "linux")]
 mod terminal;
+mod times;
 mod too_old;
 mod ttl;
 mod upgrades;

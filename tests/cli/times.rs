@@ -37,14 +37,19 @@ fn a_user_sees_and_undoes_the_changes_of_its_prefix_by_their_time() {
     }
     let listed = |more: &str| -> Vec<String> {
         let text = |change: &Value, field: &str| change[field].as_str().unwrap().to_owned();
-        changes(&member, more).iter().map(|one| format!("{} {}", text(one, "change"), text(one, "key"))).collect()
+        changes(&member, more)
+            .iter()
+            .map(|one| format!("{} {}", text(one, "change"), text(one, "key")))
+            .collect()
     };
     assert_eq!(listed(&format!(" --since {then}")), ["changed /ann/a", "deleted /ann/b", "created /ann/c"]);
     assert_eq!((listed(" --since 1h").len(), listed("").len()), (5, 5));
     let time = changes(&member, "")[4]["time"].as_str().unwrap().to_owned();
     let table = member.must(&format!("history --prefix /ann/ {ANN}"));
     assert!(table.lines().last().unwrap().contains(&format!("{time}  created")), "{table}");
-    assert!(member.must(&format!("history --prefix /ann/ --diff --since {then} {ANN}")).contains("-good\n+bad\n"));
+    assert!(
+        member.must(&format!("history --prefix /ann/ --diff --since {then} {ANN}")).contains("-good\n+bad\n")
+    );
 
     assert_eq!(member.must(&format!("get /ann/a --value-only --at {then} {ANN}")), "good");
     assert_eq!(member.must(&format!("export /ann/ --at {then} {ANN}")).matches("good").count(), 2);

@@ -58,12 +58,12 @@ pub(in crate::api) fn encode(operation: &Operation) -> Bytes {
     }
 }
 
-/// Returns the size of a pair in a list, in bytes.
-pub(in crate::api) fn pair_size(pair: &KeyValue) -> usize {
+/// Returns the size in a list of a pair whose value has `value` bytes.
+pub(in crate::api) fn pair_size(pair: &KeyValue, value: usize) -> usize {
     // A clone of the key and the value would cost more than the rest.
     let numbers = convert::key_value(KeyValue { key: Bytes::new(), value: Bytes::new(), ..*pair });
     let field = |bytes: usize| 1 + prost::length_delimiter_len(bytes) + bytes;
-    let texts = [pair.key.len(), pair.value.len()].into_iter().filter(|bytes| *bytes > 0).map(field);
+    let texts = [pair.key.len(), value].into_iter().filter(|bytes| *bytes > 0).map(field);
     field(numbers.encoded_len() + texts.sum::<usize>())
 }
 

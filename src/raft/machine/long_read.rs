@@ -1,7 +1,8 @@
 //! The lists of pairs in one answer, read in steps that all clients take in turn.
 //!
 //! A gRPC message begins with its length. So the lists are read once to measure them, and kept if they are small and
-//! the budget has memory. Otherwise they are read again while they are sent, a batch at a time.
+//! the budget has memory. Otherwise that pass decompresses nothing, and they are read again while they are sent, a
+//! batch at a time.
 //!
 //! A batch is read in the order of the files. It takes up to 15 MiB if the client's share has room for twice
 //! as much; otherwise 3 MiB in `RangeStream`, and 128 KiB in the second pass of a list. Pairs of 1 KiB or
@@ -12,7 +13,7 @@ use std::collections::VecDeque;
 use bytes::BytesMut;
 
 use super::Machine;
-use super::views::View;
+use super::views::{Pass, View};
 use crate::budget::{Charge, Read, Share, Turn, Window};
 use crate::error::Error;
 use crate::limits::{self, Threshold};
@@ -25,8 +26,8 @@ const LIST_BYTES: usize = 512 << 10;
 /// Size below which a value shares its record with others, in bytes.
 const SMALL_BYTES: usize = limits::RECORD_GATHER_BYTES / 2;
 
-/// Returns the size of a pair in a message, in bytes.
-pub(crate) type PairSize = fn(&KeyValue) -> usize;
+/// Returns the size in a message of a pair whose value has this length, in bytes.
+pub(crate) type PairSize = fn(&KeyValue, usize) -> usize;
 
 /// A read of some ranges in one view.
 #[derive(Debug)]
@@ -60,9 +61,13 @@ pub(crate) struct List {
 
 impl List {
     /// Counts pairs. Returns the size of the largest, in bytes.
-    fn measure(&mut self, pairs: &[(usize, KeyValue)], size: PairSize) -> usize {
+    fn measure(&mut self, pairs: &[(usize, KeyValue)], pass: Pass, size: PairSize) -> usize {
         self.pairs += pairs.len();
-        pairs.iter().map(|(_, pair)| size(pair)).inspect(|bytes| self.bytes += bytes).max().unwrap_or(0)
+        let size = |(length, pair): &(usize, KeyValue)| match pass {
+            Pass::Pairs => size(pair, pair.value.len()),
+            Pass::Lengths => size(pair, *length),
+        };
+        pairs.iter().map(size).inspect(|bytes| self.bytes += bytes).max().unwrap_or(0)
     }
 
     fn keep(&mut self, mut pairs: Vec<(usize, KeyValue)>) {
@@ -133,7 +138,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Runs one step of a scan.
-    async fn step(&mut self, scan: &mut Scan) -> Result<Vec<(usize, KeyValue)>, Error> {
+    async fn step(&mut self, scan: &mut Scan, pass: Pass) -> Result<Vec<(usize, KeyValue)>, Error> {
         let cost = scan.cost().clamp(1, limits::STEP_PAIRS);
         let (turn, covered) = if let Some(running) = self.turn.take().filter(|(_, covered)| *covered >= cost)
         {
@@ -143,7 +148,7 @@ impl<'a> Steps<'a> {
             (self.share.step(covered).await, covered)
         };
         self.machine.wait_idle().await;
-        let pairs = self.machine.scan_step(self.view, scan)?;
+        let pairs = self.machine.scan_step(self.view, scan, pass)?;
         if scan.is_done() {
             let bytes: usize = pairs.iter().map(|(_, pair)| pair.key.len() + pair.value.len()).sum();
             let used = cost.max(bytes.saturating_mul(limits::STEP_PAIRS) / Threshold::StepBytes.get());
@@ -210,7 +215,7 @@ pub(super) async fn holds(
 ) -> Result<bool, Error> {
     let mut held = reserve(share).await?;
     while !scan.is_done() {
-        let pairs = Steps::new(machine, view, share).step(&mut scan).await?;
+        let pairs = Steps::new(machine, view, share).step(&mut scan, Pass::Pairs).await?;
         if !pairs.iter().all(|(_, pair)| mvcc::holds_for(compare, pair)) {
             return Ok(false);
         }
@@ -252,7 +257,7 @@ impl LongRead {
         let mut steps = Steps::new(machine, &self.view, share).for_lists(&self.lists);
         for list in &mut self.lists {
             while !list.scan.is_done() {
-                let pairs = steps.step(&mut list.scan).await?;
+                let pairs = steps.step(&mut list.scan, Pass::Pairs).await?;
                 list.keep(pairs);
             }
         }
@@ -290,9 +295,10 @@ impl LongRead {
         let (mut next, mut largest) = (0, 0);
         while let Some(list) = self.lists.get_mut(next) {
             let before = (list.scan.bytes(), list.kept_bytes());
-            let pairs = steps.step(&mut list.scan).await?;
+            let pass = if self.is_kept { Pass::Pairs } else { Pass::Lengths };
+            let pairs = steps.step(&mut list.scan, pass).await?;
             // A piece that is sent holds at least one pair, and so does the next one.
-            largest = largest.max(2 * list.measure(&pairs, size));
+            largest = largest.max(2 * list.measure(&pairs, pass, size));
             let mut keeps = self.is_kept && !Threshold::KeptAnswerBytes.is_exceeded_by(list.expected_bytes());
             if keeps {
                 list.keep(pairs);
@@ -341,12 +347,12 @@ impl LongRead {
             return Ok(false);
         }
         let mut scan = list.scan.clone();
-        let pairs = Steps::new(machine, &self.view, share).step(&mut scan).await?;
+        let pairs = Steps::new(machine, &self.view, share).step(&mut scan, Pass::Pairs).await?;
         if !scan.is_done() || !share.has_memory(Window::Answers) {
             return Ok(false);
         }
         list.scan = scan;
-        list.measure(&pairs, size);
+        list.measure(&pairs, Pass::Pairs, size);
         list.keep(pairs);
         Ok(true)
     }
@@ -360,7 +366,7 @@ impl LongRead {
     ) -> Result<Vec<KeyValue>, Error> {
         let Some(list) = self.lists.get_mut(index) else { return Ok(Vec::new()) };
         while list.scan.is_in_batch() || list.kept.is_empty() && !list.scan.is_done() {
-            let pairs = Steps::new(machine, &self.view, share).step(&mut list.scan).await?;
+            let pairs = Steps::new(machine, &self.view, share).step(&mut list.scan, Pass::Pairs).await?;
             list.keep(pairs);
         }
         if list.kept.is_empty() {

@@ -20,6 +20,15 @@ use crate::mvcc::{EventsRead, KeyValue, Scan, State, read_events};
 /// The revision of a view, and a number of its own.
 type Key = (i64, u64);
 
+/// What a step of a scan reads.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Pass {
+    /// See [`Scan::read`].
+    Pairs,
+    /// See [`Scan::read_lengths`].
+    Lengths,
+}
+
 /// The open views of a state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Views(Arc<Mutex<Open>>);
@@ -130,8 +139,13 @@ impl Machine {
         step.map_err(|_| self.mark_damaged())
     }
 
-    /// Runs one step of a scan in a view.
-    pub(super) fn scan_step(&self, view: &View, scan: &mut Scan) -> Result<Vec<(usize, KeyValue)>, Error> {
+    /// Runs one step of a scan in a view. Returns each pair with its position, or with the length of its value.
+    pub(super) fn scan_step(
+        &self,
+        view: &View,
+        scan: &mut Scan,
+        pass: Pass,
+    ) -> Result<Vec<(usize, KeyValue)>, Error> {
         let useful = {
             let state = self.read_state();
             self.check_view(view, &state)?;
@@ -139,9 +153,15 @@ impl Machine {
             pair_cache::useful_bytes(&state)
         };
         let content = view.replacements.0 + view.replacements.1;
-        let cached =
-            scan.is_cacheable().then(|| self.pair_cache.of(content, self.own_share().budget(), useful));
-        let pairs = scan.read(&self.history, cached.as_ref().map(|cached| cached as _));
+        let pairs = match pass {
+            Pass::Pairs => {
+                let cached = scan
+                    .is_cacheable()
+                    .then(|| self.pair_cache.of(content, self.own_share().budget(), useful));
+                scan.read(&self.history, cached.as_ref().map(|cached| cached as _))
+            }
+            Pass::Lengths => scan.read_lengths(&self.history),
+        };
         if pairs.is_err() || self.replacements() != view.replacements {
             self.check_view(view, &self.read_state())?;
         }

@@ -307,6 +307,45 @@ impl Scan {
         recent: Option<&dyn RecentPairs>,
     ) -> Result<Vec<(usize, KeyValue)>, Refusal> {
         let mut pairs = std::mem::take(&mut self.keys);
+        pairs.reserve(self.begin_step());
+        self.read_each(history, |scan, reader, wanted| {
+            let mut bytes = 0;
+            let pair = match recent {
+                Some(recent) => read_through(recent, reader, wanted.revision, &mut bytes)?,
+                None => reader.read(wanted.revision)?.into_kv(),
+            };
+            bytes += pair.key.len() + pair.value.len();
+            match &mut scan.ranking {
+                Some(ranking) => ranking.add_value(wanted, pair.value),
+                None => pairs.push((wanted.position as usize, rules::shown(&scan.range, pair))),
+            }
+            Ok(bytes)
+        })?;
+        Ok(pairs)
+    }
+
+    /// Like [`Self::read`], but returns pairs whose values may be missing, each with the length of its value. It
+    /// decompresses only values that decide the order.
+    pub fn read_lengths(&mut self, history: &dyn History) -> Result<Vec<(usize, KeyValue)>, Refusal> {
+        if self.ranking.is_some() || self.range.keys_only {
+            return Ok(self
+                .read(history, None)?
+                .into_iter()
+                .map(|(_, pair)| (pair.value.len(), pair))
+                .collect());
+        }
+        let mut pairs = Vec::with_capacity(self.begin_step());
+        self.read_each(history, |_, reader, wanted| {
+            let stored = reader.read_stored(wanted.revision)?;
+            let (length, bytes) = (stored.value_length(), stored.entry.key.len() + stored.entry.value.len());
+            pairs.push((length, KeyValue { value: Bytes::new(), ..stored.entry.into_kv() }));
+            Ok(bytes)
+        })?;
+        Ok(pairs)
+    }
+
+    /// Begins a batch, unless one is running. Returns the highest number of pairs that the step reads.
+    fn begin_step(&mut self) -> usize {
         let has_walked = self.walk.next.is_none();
         if has_walked && self.queue.is_empty() {
             self.queue_sorted();
@@ -316,26 +355,26 @@ impl Scan {
             let (batch, _) = self.queue.make_contiguous().split_at_mut(self.batch);
             batch.sort_unstable_by_key(|wanted| wanted.revision);
         }
+        self.batch.min(Threshold::StepPairs.get())
+    }
+
+    /// Passes the pairs of the batch to `read`, which returns their size in bytes, until the step is full.
+    fn read_each(
+        &mut self,
+        history: &dyn History,
+        mut read: impl FnMut(&mut Self, &mut Reader<'_>, Wanted) -> Result<usize, Refusal>,
+    ) -> Result<(), Refusal> {
         let history = self.area.of(history);
         let (mut reader, mut bytes) = (Reader::new(&history), 0);
-        pairs.reserve(self.batch.min(Threshold::StepPairs.get()));
         for count in 1..=self.batch {
             let Some(wanted) = self.queue.pop_front() else { break };
             self.batch -= 1;
-            let pair = match recent {
-                Some(recent) => read_through(recent, &mut reader, wanted.revision, &mut bytes)?,
-                None => reader.read(wanted.revision)?.into_kv(),
-            };
-            bytes += pair.key.len() + pair.value.len();
-            match &mut self.ranking {
-                Some(ranking) => ranking.add_value(wanted, pair.value),
-                None => pairs.push((wanted.position as usize, rules::shown(&self.range, pair))),
-            }
+            bytes += read(self, &mut reader, wanted)?;
             if Threshold::StepPairs.is_reached_by(count) || Threshold::StepBytes.is_reached_by(bytes) {
                 break;
             }
         }
-        Ok(pairs)
+        Ok(())
     }
 
     /// Moves some pairs of a sorted range from the ranking to their order, or from there to the queue.

@@ -429,13 +429,12 @@ impl<'a> Raw<'a> {
         Ok(Self { revision: Revision::new(main, i64::from(sub)), rest })
     }
 
-    /// Decodes the whole entry. The key, and a value that was not compressed, are slices of `owner`, from which this was
-    /// read.
+    #[cfg(test)]
     pub(crate) fn entry(self, owner: &Bytes) -> Result<Entry, Damage> {
         self.stored(owner)?.into_entry()
     }
 
-    /// Like [`Self::entry`], but decompresses nothing.
+    /// Decodes the entry, but decompresses nothing. Key and value are slices of `owner`, from which this was read.
     pub(crate) fn stored(self, owner: &Bytes) -> Result<Stored, Damage> {
         let mut rest = self.rest;
         let Revision { main, .. } = self.revision;

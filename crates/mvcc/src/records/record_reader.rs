@@ -37,6 +37,11 @@ impl<'a> Reader<'a> {
     /// [`Refusal::Compacted`] if the entry does not exist. The caller has the revision from the index, so
     /// only compaction can have removed it.
     pub(crate) fn read(&mut self, revision: Revision) -> Result<Entry, Refusal> {
+        Ok(self.read_stored(revision)?.into_entry()?)
+    }
+
+    /// Like [`Self::read`], but decompresses nothing.
+    pub(crate) fn read_stored(&mut self, revision: Revision) -> Result<Stored, Refusal> {
         if let Some(near) = &mut self.near
             && near.after < revision
             && !Threshold::NearRevisions.is_reached_by((revision.main - near.base.main) as usize)
@@ -56,7 +61,7 @@ impl<'a> Reader<'a> {
                 }
                 Ok(entry)
             }
-            (Kind::LargeHead, body) if base == revision => Ok(large(self.history, base, body)?.into_entry()?),
+            (Kind::LargeHead, body) if base == revision => large(self.history, base, body),
             (Kind::LargeHead, _) => Err(Refusal::Compacted),
             (Kind::LargePart | Kind::Small, _) => Err(Refusal::Unreadable),
         }
@@ -82,7 +87,7 @@ impl<'a> Reader<'a> {
 }
 
 impl Near {
-    fn find(&mut self, revision: Revision) -> Result<Option<Entry>, Damage> {
+    fn find(&mut self, revision: Revision) -> Result<Option<Stored>, Damage> {
         let rest = self.record.len() - self.rest;
         let mut walk = Walk::new(self.base, self.record.get(rest..).unwrap_or_default());
         while let Some(raw) = walk.next()? {
@@ -90,7 +95,7 @@ impl Near {
                 if raw.revision > revision {
                     return Ok(None);
                 }
-                let entry = raw.entry(&self.record)?;
+                let entry = raw.stored(&self.record)?;
                 (self.after, self.rest) = (revision, walk.rest().len());
                 return Ok(Some(entry));
             }

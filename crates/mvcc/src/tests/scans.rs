@@ -73,6 +73,20 @@ pub(super) fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&m
         return assert!(expected.is_err(), "{range:?}");
     };
     let expected = expected.unwrap();
+    let (mut measuring, mut lengths) = (scan.clone(), Vec::new());
+    while !measuring.is_done() {
+        measuring.pick(&store.state);
+        lengths.extend(measuring.read_lengths(&store.engine).unwrap());
+    }
+    let sorted = |mut pairs: Vec<(usize, KeyValue)>| {
+        pairs.sort_by(|one, other| one.1.key.cmp(&other.1.key));
+        pairs
+            .into_iter()
+            .map(|(length, pair)| (length, KeyValue { value: Bytes::new(), ..pair }))
+            .collect::<Vec<_>>()
+    };
+    let wanted = expected.kvs.iter().map(|pair| (pair.value.len(), pair.clone())).collect();
+    assert!(sorted(lengths) == sorted(wanted), "lengths: {range:?}");
     let cache = AllPairs::default();
     let pairs = pass(store, &mut scan, Some(&cache), &mut between);
     assert!(result_of(&scan, pairs) == expected, "{range:?}");
@@ -84,6 +98,19 @@ pub(super) fn check(store: &mut Store, range: &Range, mut between: impl FnMut(&m
         assert!(pairs.iter().enumerate().all(is_near), "too far out of order: {range:?}");
         assert!(result_of(&scan, pairs) == expected, "again: {range:?}");
     }
+}
+
+#[test]
+fn lengths_are_read_without_decompressing() {
+    let mut store = Store { compresses: true, ..Store::default() };
+    store.put("k", &"v".repeat(9_000));
+    // Only decompression notices this.
+    let record = store.engine.0.values_mut().next().unwrap();
+    *record = [&record[..record.len() - 1], b"w"].concat().into();
+    let mut scan = store.state.scan(range("k", "l")).unwrap();
+    scan.pick(&store.state);
+    assert!(scan.clone().read(&store.engine, None).is_err());
+    assert_eq!(scan.read_lengths(&store.engine).unwrap()[0].0, 9_000);
 }
 
 /// Returns a store with more keys than one step visits, which were written out of order, overwritten and deleted.

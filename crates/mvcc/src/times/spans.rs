@@ -98,7 +98,9 @@ impl Spans {
                     Err(Unselected::Between(Some(from), Some(to)))
                 }
             }
-            when if when.end() == Some(millis) || later.first().is_none_or(|next| next.when.start().is_some()) => {
+            when if when.end() == Some(millis)
+                || later.first().is_none_or(|next| next.when.start().is_some()) =>
+            {
                 Ok(Selected { revision: span.last, rounded_to: None })
             }
             when => Err(Unselected::Between(when.end(), next_known)),

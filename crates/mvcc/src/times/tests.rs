@@ -27,7 +27,10 @@ fn apply(store: &mut Store, millis: u64, command: Command) {
 }
 
 fn raise(level: Level) -> Command {
-    Command::Cluster(ClusterCommand::RaiseLevel { level, event: ClusterEvent::new(level.0.into(), 0, "m", "raised") })
+    Command::Cluster(ClusterCommand::RaiseLevel {
+        level,
+        event: ClusterEvent::new(level.0.into(), 0, "m", "raised"),
+    })
 }
 
 /// Returns a store that began to keep times at [`START`], and has one put at each of these times.
@@ -79,8 +82,14 @@ fn a_clock_that_was_far_ahead_or_behind_spoils_only_its_own_revisions() {
         let store = written(&[START + 10_000, wrong, wrong + 1_000, START + 60_000, START + 70_000]);
         let now = START + HOUR;
         let spans = store.state.times(0, i64::MAX, now);
-        assert_eq!([2, 3, 4, 5, 6].map(|revision| spans.when(revision).is_exact()), [true, false, false, true, true]);
-        assert_eq!([10_000, 65_000, 70_000].map(|after| at(&store, START + after, now)), [Ok(2), Ok(5), Ok(6)]);
+        assert_eq!(
+            [2, 3, 4, 5, 6].map(|revision| spans.when(revision).is_exact()),
+            [true, false, false, true, true]
+        );
+        assert_eq!(
+            [10_000, 65_000, 70_000].map(|after| at(&store, START + after, now)),
+            [Ok(2), Ok(5), Ok(6)]
+        );
         let nearest = Unselected::Between(Some(START + 10_000), Some(START + 60_000));
         assert_eq!(at(&store, START + 30_000, now), Err(nearest));
     }

@@ -80,7 +80,12 @@ impl Changes<'_> {
     }
 
     /// Reads the changes from the revision `from` on. Returns the compacted revision if that is above.
-    async fn read(&mut self, reader: &mut Reader, from: i64, patience: Duration) -> Result<Option<i64>, Error> {
+    async fn read(
+        &mut self,
+        reader: &mut Reader,
+        from: i64,
+        patience: Duration,
+    ) -> Result<Option<i64>, Error> {
         self.kept.clear();
         let Range { key, range_end, .. } = self.range.clone();
         // A single key also shows the value that it had at the compacted revision. A prefix shows only changes.
@@ -96,7 +101,8 @@ impl Changes<'_> {
             Err(error) if error.kind() == ErrorKind::Refused(Refusal::Compacted) => i64::MAX,
             Err(error) => return Err(error),
         };
-        let watch = Watch { key, range_end, start_revision: from, prev_kv: self.arguments.diff, ..Watch::default() };
+        let watch =
+            Watch { key, range_end, start_revision: from, prev_kv: self.arguments.diff, ..Watch::default() };
         let mut watcher = watch_now(&reader.client, watch);
         let mut deadline = tokio::time::Instant::now() + patience;
         while tokio::time::Instant::now() < deadline {
@@ -136,7 +142,11 @@ impl Changes<'_> {
     }
 }
 
-pub(crate) async fn run(arguments: &Arguments, global: &Global, out: &mut dyn Write) -> Result<Exit, Failure> {
+pub(crate) async fn run(
+    arguments: &Arguments,
+    global: &Global,
+    out: &mut dyn Write,
+) -> Result<Exit, Failure> {
     let encoding = Encoding::from_flag(arguments.hex);
     let key = encoding.decode(&arguments.key)?;
     let range = match (arguments.prefix, key.is_empty()) {
@@ -151,7 +161,8 @@ pub(crate) async fn run(arguments: &Arguments, global: &Global, out: &mut dyn Wr
     };
     let mut changes = Changes { arguments, range, since, kept: VecDeque::new() };
     let compacted = changes.read_all(&mut reader, global.timeout).await?;
-    let Some(first) = changes.kept.front().map(|change| change.revision).or(global.json.then_some(i64::MAX)) else {
+    let Some(first) = changes.kept.front().map(|change| change.revision).or(global.json.then_some(i64::MAX))
+    else {
         let text = match (arguments.since, arguments.prefix) {
             (Some(_), _) => "the store has no change from then on",
             (None, true) => "the prefix has no change that is not compacted",

@@ -28,10 +28,12 @@ impl Times {
     pub(crate) async fn read(client: &Remote, first: i64) -> Result<Self, Error> {
         let request = ListTimesRequest { first_revision: first, ..ListTimesRequest::default() };
         let answer = match internal::call(client, "/setstone.times.v1.Times/List", false, request).await {
-            Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => ListTimesResponse {
-                obstacle: "the server is an etcd, or a Setstone that is too old".into(),
-                ..ListTimesResponse::default()
-            },
+            Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => {
+                ListTimesResponse {
+                    obstacle: "the server is an etcd, or a Setstone that is too old".into(),
+                    ..ListTimesResponse::default()
+                }
+            }
             answer => answer?,
         };
         Ok(Self {
@@ -47,7 +49,9 @@ impl Times {
     async fn required(client: &Remote) -> Result<Self, Failure> {
         let times = Self::read(client, 0).await?;
         match &times.obstacle {
-            Some(why) => Err(Failure::new(Exit::Failed, format!("no times are known: {why}; name a revision"))),
+            Some(why) => {
+                Err(Failure::new(Exit::Failed, format!("no times are known: {why}; name a revision")))
+            }
             None => Ok(times),
         }
     }
@@ -84,8 +88,14 @@ impl Times {
         };
         let began_before = span.when.start().is_some_and(|start| start < millis);
         let note = if self.compacted > 1 && span.first <= self.compacted && !began_before {
-            Some(format!("the history before revision {} is compacted, so changes may be missing", self.compacted))
-        } else if span.last > 1 && !span.when.is_exact() && span.when.start().is_none_or(|start| start < millis) {
+            Some(format!(
+                "the history before revision {} is compacted, so changes may be missing",
+                self.compacted
+            ))
+        } else if span.last > 1
+            && !span.when.is_exact()
+            && span.when.start().is_none_or(|start| start < millis)
+        {
             Some(format!("the changes up to revision {} have no exact time, and may be older", span.last))
         } else {
             None
@@ -114,7 +124,10 @@ pub(crate) async fn revision_at(client: &Remote, at: At) -> Result<i64, Failure>
     })?;
     if let Some(rounded) = selected.rounded_to {
         let Selected { revision, .. } = selected;
-        eprintln!("setstone: that second has several revisions; using the first, {revision} of {}", time(rounded));
+        eprintln!(
+            "setstone: that second has several revisions; using the first, {revision} of {}",
+            time(rounded)
+        );
     }
     Ok(selected.revision)
 }

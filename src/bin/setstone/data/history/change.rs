@@ -92,7 +92,8 @@ impl Listing<'_> {
     pub(super) fn print_table(&self, out: &mut dyn Write) -> io::Result<()> {
         let key = if self.keys.is_some() { "KEY" } else { "" };
         let head = ["REVISION", "TIME", "CHANGE", "VERSION", "SIZE", "LEASE", key].map(String::from);
-        let rows = || std::iter::once(head.clone()).chain(self.changes.iter().map(|change| self.cells(change)));
+        let rows =
+            || std::iter::once(head.clone()).chain(self.changes.iter().map(|change| self.cells(change)));
         let mut widths = [0; 6];
         for row in rows() {
             widths.iter_mut().zip(row).for_each(|(width, cell)| *width = cell.len().max(*width));
@@ -157,18 +158,18 @@ impl Serialize for Row<'_> {
 
 fn diff(before: Option<&[u8]>, value: &[u8]) -> String {
     let Some(before) = before else { return "the value before is compacted\n".into() };
-        match (std::str::from_utf8(before), std::str::from_utf8(value)) {
-            _ if value == before => String::new(),
-            (Ok(before), Ok(value)) => {
-                // Most values have no final newline, so the hint is shown only if that changes.
-                let has_hint = !before.is_empty() && before.ends_with('\n') != value.ends_with('\n');
-                let (before, value) = (lines(before), lines(value));
-                let diff = TextDiff::configure().timeout(DIFF_TIME).diff_lines(&before, &value);
-                diff.unified_diff().missing_newline_hint(has_hint).to_string()
-            }
-            _ => format!("binary values differ: {} bytes, then {}\n", before.len(), value.len()),
+    match (std::str::from_utf8(before), std::str::from_utf8(value)) {
+        _ if value == before => String::new(),
+        (Ok(before), Ok(value)) => {
+            // Most values have no final newline, so the hint is shown only if that changes.
+            let has_hint = !before.is_empty() && before.ends_with('\n') != value.ends_with('\n');
+            let (before, value) = (lines(before), lines(value));
+            let diff = TextDiff::configure().timeout(DIFF_TIME).diff_lines(&before, &value);
+            diff.unified_diff().missing_newline_hint(has_hint).to_string()
         }
+        _ => format!("binary values differ: {} bytes, then {}\n", before.len(), value.len()),
     }
+}
 
 /// Returns a value as lines. JSON is often a single one, so it is broken after each comma.
 fn lines(value: &str) -> String {
