@@ -79,6 +79,31 @@ async fn an_old_member_never_gets_an_entry_of_a_higher_level() {
     cluster.stop().await;
 }
 
+#[apply(story!)]
+async fn a_follower_may_use_a_level_before_its_leader_has_applied_the_rise() {
+    let cluster = Cluster::start(3).await;
+    let [leader, follower, _] = cluster.roles().await;
+    let [leading, following] = [leader, follower].map(|member| &cluster.members[member].consensus);
+    cluster.converge().await;
+    cluster.stall_log(leader);
+    let raise =
+        ClusterCommand::RaiseLevel { level: Level::NEWEST, event: leading.core.content_event("raised") };
+    let forwarded = async {
+        wait_for("the follower's level", || (following.core.level() == Level::NEWEST).then_some(())).await;
+        assert_eq!(leading.core.level(), FLOOR_LEVEL);
+        let resumed = async {
+            crate::world::advance(Duration::from_millis(20)).await;
+            cluster.resume_disks();
+        };
+        tokio::join!(plant(&cluster.members[leader]), resumed).0
+    };
+    let (raised, planted) =
+        tokio::join!(leading.writes.propose(Request::anonymous(Command::Cluster(raise))), forwarded);
+    raised.unwrap();
+    planted.unwrap();
+    cluster.stop().await;
+}
+
 /// Waits until the leader gives this reason why the cluster is still at the floor. Takes leadership from members
 /// of the old version, which say nothing about the level.
 async fn wait_for_reason(cluster: &Cluster, reason: &str) {

@@ -318,6 +318,15 @@ impl Writes {
         Ok(())
     }
 
+    /// Checks the level of a follower's request. The follower may have applied a rise of the level before this member.
+    async fn await_level(&self, needed: Level) -> Result<(), Error> {
+        if needed > self.core.level() {
+            // The follower repeats a request after this error.
+            Box::pin(self.reads.barrier()).await.map_err(|_| Error::NoLeader)?;
+        }
+        self.check_level(needed)
+    }
+
     async fn propose_at(
         &self,
         leader: NodeId,
@@ -369,7 +378,7 @@ impl Writes {
             return reply.answer(Err(Error::Invalid(error.to_string())));
         }
         let (raw_bytes, growth) = match Inbound::decode(&request) {
-            Ok(Inbound { request, level, raw_bytes }) => match self.check_level(level) {
+            Ok(Inbound { request, level, raw_bytes }) => match self.await_level(level).await {
                 Ok(()) => (raw_bytes, Growth::of(&request.command)),
                 Err(error) => return reply.answer(Err(error)),
             },
