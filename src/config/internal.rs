@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::{Keeping, Maintenance, Seeding};
+use crate::compression::Codec;
 use crate::limits;
 use crate::transport::server::Pings;
 
@@ -42,7 +43,8 @@ pub struct Internal {
     /// Whether a member with a data directory keeps a reserve file.
     pub has_reserve_file: bool,
     pub history_memory: HistoryMemory,
-    pub compresses: bool,
+    /// How the member compresses the values that it accepts.
+    pub codec: Option<Codec>,
     pub client_pings: Pings,
     /// Whether this is `setstone etcd`, whose directory and admin port must suit etcd's scripts and probes.
     pub replaces_etcd: bool,
@@ -115,7 +117,7 @@ impl Default for Internal {
             compact_near_quota: false,
             has_reserve_file: true,
             history_memory: HistoryMemory::Bytes(0),
-            compresses: true,
+            codec: Some(Codec::Lz4),
             client_pings: Pings::default(),
             replaces_etcd: false,
             audit_log: None,

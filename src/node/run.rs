@@ -24,6 +24,7 @@ use super::tls::Peers;
 use super::{root_user, watched};
 use crate::audit::Audit;
 use crate::backups::place::Places;
+use crate::compression::Codec;
 use crate::config::{Keeping, Tuning};
 use crate::discovery::{AddressBook, PeerChannels, Speaker};
 use crate::duties;
@@ -63,7 +64,7 @@ pub(super) struct Runner {
     pub(super) uploads: Arc<OnceLock<uploads::Uploading>>,
     pub(super) compact_near_quota: bool,
     pub(super) history_memory: crate::config::HistoryMemory,
-    pub(super) compresses: bool,
+    pub(super) codec: Option<Codec>,
     pub(super) audit: Option<Audit>,
     pub(super) token_ttl: Duration,
     /// Password of the user `root`, if the cluster must have that user.
@@ -193,7 +194,7 @@ impl Runner {
             dial: self.dial(),
             boots: Boots::default(),
             tuning: self.tuning.clone(),
-            may_compress: self.compresses,
+            codec: self.codec,
             audit: self.audit.clone(),
             clients: self.clients.clone(),
         })
@@ -268,7 +269,7 @@ impl Runner {
         Ok(self
             .disk
             .clone()
-            .plant(seed.as_deref(), root, &founding, founders, self.compresses, self.starts_as_standby)
+            .plant(seed.as_deref(), root, &founding, founders, self.codec, self.starts_as_standby)
             .await?)
     }
 }

@@ -203,7 +203,7 @@ impl Base {
             uploads: Arc::default(),
             compact_near_quota: config.internal.compact_near_quota,
             history_memory: config.internal.history_memory,
-            compresses: config.internal.compresses,
+            codec: config.internal.codec,
             audit: audit.clone(),
             token_ttl: config.auth.token_ttl,
             root: root.map(Arc::new),

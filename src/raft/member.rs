@@ -31,6 +31,7 @@ use super::types::Raft;
 use super::volume::{self, VolumeParts};
 use super::writes::{Writes, WritesSetup};
 use crate::audit::Audit;
+use crate::compression::Codec;
 use crate::config::Tuning;
 use crate::error::{Error, StartError};
 use crate::seams::consensus;
@@ -48,8 +49,8 @@ pub(crate) struct Launch {
     pub(crate) boots: Boots,
     /// Timings and sizes.
     pub(crate) tuning: Tuning,
-    /// Whether this member compresses the values that it proposes or uploads.
-    pub(crate) may_compress: bool,
+    /// How this member compresses the values that it proposes. With `None`, it compresses no upload either.
+    pub(crate) codec: Option<Codec>,
     /// Gets a line for each lease that expires.
     pub(crate) audit: Option<Audit>,
     pub(crate) clients: Clients,
@@ -148,7 +149,7 @@ impl Consensus {
         let times = EntryTimes::default();
         let state_switch = StopSwitch::default();
         let (raft, leader_changes) = start_raft(&launch, &peer_state, &times, &state_switch).await?;
-        let Launch { core, dial, boots, tuning, may_compress, audit, clients, .. } = launch;
+        let Launch { core, dial, boots, tuning, codec, audit, clients, .. } = launch;
         core.machine.bind_metrics(core.metrics.clone());
         let sickness = watch::Sender::new(None);
         let (steps, step_requests) = mpsc::channel(1);
@@ -158,7 +159,7 @@ impl Consensus {
         let free_space = Arc::new(FreeSpace::new(core.id(), core.snapshots().files().reserve().clone()));
         let reads = Reads::start(&core, &peers, sickness.subscribe(), tuning.election_max);
         let quota = QuotaKeeper::new(&core, &reads, &free_space, tuning.maintenance.quota());
-        let setup = WritesSetup { sickness: sickness.subscribe(), times, may_compress };
+        let setup = WritesSetup { sickness: sickness.subscribe(), times, codec };
         let writes = Writes::start(&core, &peers, &reads, &quota, &free_space, setup);
         let leases = Leases::start(&core, &peers, &reads, &writes, tuning.lease_checkpoint, audit);
         let log_keeper = LogKeeper::start(&core, &peers, &free_space, &tuning);

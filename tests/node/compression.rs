@@ -38,7 +38,7 @@ async fn the_files_shrink_and_the_quota_counts_raw_bytes_so_that_a_backup_fits_i
     let content = store.get_prefix("").await.unwrap();
     node.shutdown().await;
 
-    for (compression, is_small) in [("zstd", true), ("off", false)] {
+    for (compression, is_small) in [("lz4", true), ("zstd", true), ("off", false)] {
         let seed = Some(backup.to_str().unwrap().parse().unwrap());
         let node = start(Config { seed, ..other[0].config.clone() }, compression, "4MiB").await;
         assert!(node.client().get_prefix("").await.unwrap() == content);
@@ -51,7 +51,8 @@ async fn the_files_shrink_and_the_quota_counts_raw_bytes_so_that_a_backup_fits_i
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_without_compression_reads_compressed_values_and_writes_raw_ones() {
     let (members, value) = (with_short_logs(1), prose(1, 1 << 20));
-    for (compression, state_bytes) in [("zstd", 0..2 * MIB), ("off", 3 * MIB..u64::MAX)] {
+    for (compression, state_bytes) in [("zstd", 0..2 * MIB), ("lz4", 0..4 * MIB), ("off", 4 * MIB..u64::MAX)]
+    {
         let node = start(members[0].config.clone(), compression, "1GiB").await;
         for number in 0..3 {
             Kv::put(&node.client(), format!("{compression}{number}"), value.clone()).await.unwrap();

@@ -19,7 +19,7 @@
 //! | Modules | Job |
 //! |---|---|
 //! | `dense_map` | an ordered map that wastes little memory |
-//! | `compression` | zstd for values |
+//! | `compression` | LZ4 and zstd for values |
 //! | `reply` | replies to commands |
 //! | `cluster_state` | replicated state that is not a key: members, alarms, conditions, the role |
 //! | `times` | the times of revisions |

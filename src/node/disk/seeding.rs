@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::{LocalDisk, peer_nodes};
 use crate::backups;
+use crate::compression::Codec;
 use crate::config::Tuning;
 use crate::env::observer::{self, Seen};
 use crate::env::run_blocking;
@@ -66,7 +67,7 @@ impl LocalDisk {
         root: Option<Bytes>,
         founding: &Prepared,
         founders: Founders,
-        may_compress: bool,
+        codec: Option<Codec>,
         is_standby: bool,
     ) -> Result<(), Error> {
         let failed = |reason: String| match seed {
@@ -87,8 +88,7 @@ impl LocalDisk {
         head.revision = jumps_from.unwrap_or(head.revision);
         let event = self.founding_event(founding, &text);
         let items = std::iter::from_fn(move || content.next().map_err(|error| error.to_string()).transpose());
-        let backup =
-            raft::seed::Seed { head, mode, parent, role, items: Box::new(items), event, may_compress };
+        let backup = raft::seed::Seed { head, mode, parent, role, items: Box::new(items), event, codec };
         raft::seed::load(&self.env, self.directory.root(), self.engine, &opened, founders, backup)
             .await
             .map_err(|error| failed(error.to_string()))?;

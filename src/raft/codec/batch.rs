@@ -7,6 +7,7 @@ use prost::encoding::uint64;
 use super::error::CodecError;
 use super::stamp::{STAMP_BYTES, Stamp};
 use super::{BATCH_KEY, level, request_from_log, request_to_log, values};
+use crate::compression::Codec;
 use crate::identity::Level;
 use crate::mvcc::Frames;
 use crate::mvcc::cluster::ClusterCommand;
@@ -35,10 +36,10 @@ impl Outbound {
     }
 
     /// Returns the bytes, with room for a stamp.
-    pub(crate) fn encode(self, compresses: bool) -> Bytes {
+    pub(crate) fn encode(self, codec: Option<Codec>) -> Bytes {
         let Self { mut request, raw_bytes } = self;
-        if compresses {
-            values::compress(&mut request, raw_bytes);
+        if let Some(codec) = codec {
+            values::compress(&mut request, raw_bytes, codec);
         }
         let length = if request.compressed.is_empty() { raw_bytes } else { request.encoded_len() };
         let mut encoded = Vec::with_capacity(length + STAMP_BYTES);
@@ -50,7 +51,7 @@ impl Outbound {
 
 /// Encodes one request without compression.
 pub(crate) fn encode_request(request: Request) -> Bytes {
-    Outbound::new(request).encode(false)
+    Outbound::new(request).encode(None)
 }
 
 /// A request that another member has sent.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::error::CodecError;
-use crate::compression;
+use crate::compression::{self, Codec};
 use crate::env::workers::may_block_if;
 use crate::limits::{self, Threshold};
 use crate::mvcc::Frames;
@@ -15,19 +15,17 @@ use crate::proto::{content, log};
 const LONG_COMPRESSION_BYTES: usize = 1 << 20;
 const UNSOUND: CodecError = CodecError::Missing("a sound compressed value");
 
-/// The lowest level that a request with frames names.
-const COMPRESSION_LEVEL: u32 = 4;
-
 /// Replaces the values of a request of `bytes` bytes by frames, where that is worthwhile.
-pub(super) fn compress(request: &mut log::Request, bytes: usize) {
+pub(super) fn compress(request: &mut log::Request, bytes: usize, codec: Codec) {
     if !compression::is_worthwhile(bytes) {
         return;
     }
     may_block_if(bytes >= LONG_COMPRESSION_BYTES, || {
         for (position, value) in (0..).zip(values(&mut request.command)) {
-            if let Some(frame) = compression::compress(value) {
+            if let Some(frame) = compression::compress(codec, value) {
                 *value = frame;
                 request.compressed.push(position);
+                request.level = request.level.max(codec.level().0);
             }
         }
     });
@@ -46,7 +44,8 @@ pub(super) fn decompress(request: &mut log::Request, frames: &mut Frames) -> Res
     let stated = |frame: &Bytes| compression::raw_length(frame).filter(|length| *length > frame.len());
     let bytes = compressed.iter().try_fold(frames.raw_bytes(), |sum, frame| sum.checked_add(stated(frame)?));
     let bytes = bytes.filter(|bytes| *bytes <= limits::LARGEST_ENTRY_BYTES).ok_or(UNSOUND)?;
-    if positions.next().is_some() || request.level < COMPRESSION_LEVEL {
+    if positions.next().is_some() || compressed.iter().any(|frame| request.level < Codec::of(frame).level().0)
+    {
         return Err(UNSOUND);
     }
     may_block_if(bytes >= Threshold::LongApplyBytes.get(), || {

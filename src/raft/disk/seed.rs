@@ -16,7 +16,7 @@ use futures::{Stream, TryStreamExt as _};
 use prost::Message as _;
 
 use super::open::{Opened, SCRATCH};
-use crate::compression;
+use crate::compression::{self, Codec};
 use crate::env::tasks::start_blocking;
 use crate::env::{Env, Tasks};
 use crate::identity::{ClusterId, FLOOR_LEVEL, Level, MemberIds, NodeId};
@@ -145,8 +145,8 @@ pub struct Seed {
     pub items: Items,
     /// Event to log.
     pub event: ClusterEvent,
-    /// Whether values are compressed.
-    pub may_compress: bool,
+    /// How values are compressed.
+    pub codec: Option<Codec>,
 }
 
 fn disk(error: impl std::fmt::Display) -> SeedError {
@@ -208,12 +208,11 @@ async fn build(
     founders: Founders,
     seed: Seed,
 ) -> Result<Arc<Machine>, SeedError> {
-    let compresses = seed.may_compress;
+    let codec = seed.codec.map(|codec| codec.at(founders.level));
     let begin = RestoreCommand::Begin { id: ID, mode: seed.mode, head: codec::head_from_content(&seed.head) };
     let mut build = start(&**tasks, move || Build::begin(engine, founders, begin)).await?;
     let packing = tasks.clone();
-    let pack =
-        move |piece: Piece| start(&*packing, move || Ok(if compresses { piece.packed() } else { piece }));
+    let pack = move |piece: Piece| start(&*packing, move || Ok(piece.packed(codec)));
     let mut packed = Box::pin(pieces(tasks.clone(), seed.items).map_ok(pack).try_buffered(PACKED_AT_ONCE));
     let (mut pieces, mut sum) = (0, 0);
     while let Some(Piece { items, frames, digest }) = packed.try_next().await? {
@@ -258,10 +257,10 @@ impl Piece {
     }
 
     /// Adds the frames of the values that shrink.
-    fn packed(mut self) -> Self {
+    fn packed(mut self, codec: Option<Codec>) -> Self {
         for item in &self.items {
             if let RestoreItem::Change(change) = item
-                && let Some(frame) = compression::compress(&change.value)
+                && let Some(frame) = codec.and_then(|codec| compression::compress(codec, &change.value))
             {
                 self.frames.add(change.value.clone(), frame);
             }

@@ -9,7 +9,8 @@ use setstone_fakes::noise;
 use setstone_fakes::text;
 
 use super::harness::*;
-use crate::compression::compress;
+use crate::compression::{self, Codec};
+use crate::identity::Level;
 use crate::limits;
 use crate::mvcc::command::{Command, Compact, Put, Request, Txn, TxnOp};
 use crate::mvcc::restore::{Change, RestoreCommand, RestoreHead, RestoreItem, RestoreMode, digest};
@@ -25,7 +26,11 @@ fn put(key: &str, value: Bytes) -> Put {
 }
 
 fn encoded(command: Command, compresses: bool) -> Bytes {
-    Outbound::new(Request::anonymous(command)).encode(compresses)
+    Outbound::new(Request::anonymous(command)).encode(compresses.then_some(Codec::Lz4))
+}
+
+fn compress(raw: &[u8]) -> Option<Bytes> {
+    compression::compress(Codec::Zstd, raw)
 }
 
 /// Values of every kind, in every place of a transaction.
@@ -157,7 +162,7 @@ fn a_salvage_names_the_key_of_a_damaged_frame() {
     twins.apply(&[mixed(1)]);
     let (engine, mut puts) = (twins.0[0].engine().clone(), Vec::new());
     let scanned = engine.scan(b"h", b"i", &mut |key, value| {
-        if value.windows(7).any(|bytes| bytes == b"pod\x28\xb5\x2f\xfd") {
+        if value.windows(4).any(|bytes| bytes == b"podL") {
             puts.push((key, [&value[..value.len() - 9], &[0xff; 9]].concat().into()));
         }
         ControlFlow::Continue(())
@@ -176,7 +181,7 @@ fn a_request_names_its_frames_and_counts_its_raw_bytes() {
     let inbound = Inbound::decode(&bytes).unwrap();
     let raw = encoded(mixed(1), false);
     assert_eq!(inbound.request.command, mixed(1));
-    assert!(bytes.len() < raw.len() / 2 && inbound.raw_bytes.abs_diff(raw.len()) < 32);
+    assert!(bytes.len() < raw.len() * 2 / 3 && inbound.raw_bytes.abs_diff(raw.len()) < 32);
     assert_eq!(
         log::Request::decode(bytes).unwrap().compressed,
         [1, 2, 5],
@@ -205,6 +210,7 @@ fn frames_that_are_damaged_or_too_large_are_refused() {
         (frame.clone(), &[1], 4),
         (frame.clone(), &[0, 0], 4),
         (frame, &[0], 3),
+        (compression::compress(Codec::Lz4, &text(1, 12_000)).unwrap(), &[0], 6),
         (compress(&vec![0; limits::LARGEST_ENTRY_BYTES + 1]).unwrap(), &[0], 4),
     ] {
         assert!(
@@ -234,9 +240,27 @@ async fn the_member_that_accepts_a_value_decides_for_all() {
         for member in &cluster.members {
             let machine = member.consensus.core.machine();
             let sizes = [machine.file_bytes(), member.consensus.core.log().bytes_from(0)];
-            assert_eq!(sizes.map(|bytes| bytes < 1 << 19), [is_compressed; 2], "{sizes:?} ");
+            assert_eq!(sizes.map(|bytes| bytes < 3 << 18), [is_compressed; 2], "{sizes:?} ");
             assert_eq!(machine.get(&get("k")).await.unwrap().kvs[0].value, value);
         }
+        cluster.stop().await;
+    }
+}
+
+#[apply(story!)]
+async fn lz4_waits_for_its_level() {
+    for (level, frame) in [(Level(6), &b"\x28\xb5\x2f\xfd"[..]), (Level(7), b"L\xe0\x2e\0\0")] {
+        let mut setup = Setup { may_compress: true, newest_level: level, ..Setup::default() };
+        setup.tuning.level_delay = std::time::Duration::ZERO;
+        let cluster = Cluster::with(1, setup).await;
+        let member = &cluster.members[0].consensus;
+        wait_for("the level", || (member.core.level() == level).then_some(())).await;
+        member.writes.propose(Request::anonymous(Command::Put(put("k", text(1, 12_000))))).await.unwrap();
+        let entries = member.core.log().read(0..u64::MAX, usize::MAX).unwrap();
+        assert!(
+            entries.iter().any(|entry| entry.payload.windows(frame.len()).any(|bytes| bytes == frame)),
+            "{level}"
+        );
         cluster.stop().await;
     }
 }

@@ -176,7 +176,7 @@ impl Member {
             dial: dialer.clone(),
             boots: Boots::default(),
             tuning: setup.tuning.clone(),
-            may_compress: setup.may_compress,
+            codec: setup.may_compress.then_some(crate::compression::Codec::Lz4),
             audit: None,
             clients: crate::raft::Clients::default(),
         };

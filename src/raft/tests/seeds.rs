@@ -86,7 +86,7 @@ async fn load_items(
         mode: crate::mvcc::restore::RestoreMode::Exact,
         parent: None,
         role: None,
-        may_compress: true,
+        codec: Some(crate::compression::Codec::Lz4),
         items,
         event: ClusterEvent::new(1, 2, "s-0", "started"),
     };

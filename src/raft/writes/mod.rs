@@ -26,6 +26,7 @@ use super::reads::Reads;
 use super::sickness::Sickness;
 use super::space::free_space::FreeSpace;
 use super::store::LeaseQuestion;
+use crate::compression::Codec;
 use crate::error::Error;
 use crate::identity::NodeId;
 use crate::limits;
@@ -36,7 +37,7 @@ pub(super) struct WritesSetup {
     pub(super) sickness: watch::Receiver<Option<Sickness>>,
     /// The times that the log and the state note for each entry.
     pub(super) times: EntryTimes,
-    pub(super) may_compress: bool,
+    pub(super) codec: Option<Codec>,
 }
 
 /// The writes of a member, and those that its followers forward.
@@ -46,8 +47,8 @@ pub(crate) struct Writes {
     reads: Arc<Reads>,
     quota: Arc<QuotaKeeper>,
     sickness: watch::Receiver<Option<Sickness>>,
-    /// Whether the settings let this member compress values.
-    may_compress: bool,
+    /// How the settings let this member compress values.
+    codec: Option<Codec>,
     /// Requests for this member's proposer.
     proposals: Proposals,
     /// Writes that another member must answer, because it leads.
@@ -80,7 +81,7 @@ impl Writes {
             reads: reads.clone(),
             quota: quota.clone(),
             sickness: setup.sickness,
-            may_compress: setup.may_compress,
+            codec: setup.codec,
             proposals: start_proposer(core, peers, free_space, setup.times),
             forwards: start_forwarder(core, peers, Lane::Data),
             forwarded_questions: start_forwarder(core, peers, Lane::Heartbeat),
@@ -93,7 +94,7 @@ impl Writes {
 
     /// Whether this member compresses values.
     pub(crate) fn compresses(&self) -> bool {
-        self.may_compress
+        self.codec.is_some()
     }
 
     /// Returns the streams on which followers forward requests.

@@ -225,7 +225,7 @@ impl Writes {
     ) -> Result<Sent, Error> {
         let size = (request.raw_bytes, growth);
         check_size(request.raw_bytes)?;
-        let mut request = request.encode(self.compresses());
+        let mut request = request.encode(self.codec.map(|codec| codec.at(self.core.level())));
         let (length, is_own) = (request.len(), matches!(caller, CallerKind::Member));
         loop {
             let (leader, term) =

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::compression::Codec;
 use crate::config::Config;
 use crate::config::{Backups, HistoryMemory, duration};
 use crate::limits;
@@ -61,9 +62,9 @@ pub(super) const MAINTENANCE: &[Setting] = &[
     Setting::new("history-memory", "BYTES", |d, text| put(&mut d.config.internal.history_memory, bytes(text).map(HistoryMemory::Bytes)))
         .help("Memory that history may take in the index before the oldest is compacted, in the whole cluster. It spares what backups or a standby still need, and needs --compact-near-quota. 0 means no bound. An embedded member without a retention has 64 MiB")
         .by_default("0"),
-    Setting::new("compression", "zstd|off", |d, text| put(&mut d.config.internal.compresses, compression(text)))
-        .help("Compression of the values from 2 KiB on that this member accepts. Every member reads them either way")
-        .by_default("zstd"),
+    Setting::new("compression", "lz4|zstd|off", |d, text| put(&mut d.config.internal.codec, codec(text)))
+        .help("Compression of the values from 2 KiB on that this member accepts. zstd takes less space, and is slower to read. Every member reads all kinds")
+        .by_default("lz4"),
     Setting::new("disk-reserve", "BYTES", |d, text| put(&mut d.config.tuning.maintenance.disk_reserve_bytes, bytes(text)))
         .help("Free space to keep on the volume in addition to what the log and one copy of the store need. 0 disables the check of the volume")
         .by_default("64 MiB"),
@@ -124,6 +125,10 @@ pub(super) const MAINTENANCE: &[Setting] = &[
         .help("Role of a new cluster, the same on all members. A standby refuses writes from its first moment, and waits for `setstone standby follow`. On an existing cluster, it has no effect")
         .by_default("primary"),
 ];
+
+fn codec(text: &str) -> Result<Option<Codec>, String> {
+    choice(text, "a compression", &[("lz4", Some(Codec::Lz4)), ("zstd", Some(Codec::Zstd)), ("off", None)])
+}
 
 fn compression(text: &str) -> Result<bool, String> {
     choice(text, "a compression", &[("zstd", true), ("off", false)])

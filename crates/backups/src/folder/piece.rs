@@ -43,7 +43,7 @@ impl Encoder {
             if changes.peek().is_some() && !Threshold::PiecePortionBytes.is_reached_by(portion.bytes.len()) {
                 continue;
             }
-            if let Some(frame) = compression::compress(&portion.bytes) {
+            if let Some(frame) = compression::compress(compression::Codec::Zstd, &portion.bytes) {
                 self.saved += portion.bytes.len() - frame.len();
                 self.add(&Piece { compressed: vec![frame], ..Piece::default() });
                 portion.bytes.clear();

@@ -52,7 +52,8 @@ impl Scratch {
 
     fn write(&self, bytes: &[u8]) -> io::Result<Portion> {
         let raw = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-        let frame = compression::compress_within(bytes, bytes.len().saturating_sub(1));
+        let frame =
+            compression::compress_within(compression::Codec::Zstd, bytes, bytes.len().saturating_sub(1));
         let stored = frame.as_deref().unwrap_or(bytes);
         let start = self.length.fetch_add(stored.len() as u64, Ordering::Relaxed);
         self.file.write_at(stored, start)?;

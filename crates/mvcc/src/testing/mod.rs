@@ -14,7 +14,7 @@ use crate::command::{
     Command, Compact, DeleteRange, LogPosition, Outcome, Put, Range, RangeResult, Refusal, Rejection, Reply,
     Request, TxnOp,
 };
-use crate::compression::compress;
+use crate::compression::{Codec, compress};
 use crate::restore::RestoreCommand;
 use crate::{Changes, EntryResult, Frames, History, HistoryError, State};
 
@@ -149,7 +149,8 @@ fn frames_of(requests: &[Request]) -> Frames {
     });
     let mut frames = Frames::default();
     for value in values {
-        if let Some(frame) = compress(&value) {
+        let codec = if value.len() % 2 == 0 { Codec::Lz4 } else { Codec::Zstd };
+        if let Some(frame) = compress(codec, &value) {
             frames.add(value, frame);
         }
     }

@@ -7,6 +7,7 @@ use harness::Dice;
 use setstone_fakes::store::Store;
 
 use super::writes::{Draw, ROWS};
+use crate::compression::Codec;
 use crate::mvcc::alarm::AlarmCommand;
 use crate::mvcc::auth::Principal;
 use crate::mvcc::cluster::ClusterCommand;
@@ -40,7 +41,7 @@ impl Script {
             batch.push(draw.encode(request));
         }
         if let Some(command) = self.planned.pop_front() {
-            let request = Outbound::new(Request::of(Principal::member(), command)).encode(true);
+            let request = Outbound::new(Request::of(Principal::member(), command)).encode(Some(Codec::Lz4));
             batch.insert(draw.dice.below(count + 1), request);
         }
         batch
@@ -100,7 +101,8 @@ impl Draw<'_> {
             _ if has_pairs => 0,
             _ => self.term,
         };
-        let bytes = Outbound::new(request).encode(self.dice.chance(80));
+        let codec = self.dice.one_of(&[None, Some(Codec::Lz4), Some(Codec::Zstd)]);
+        let bytes = Outbound::new(request).encode(codec);
         let length = bytes.len();
         Stamp::new(1, term).put_on(bytes, length)
     }

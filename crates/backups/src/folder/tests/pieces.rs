@@ -159,7 +159,7 @@ fn compressed_changes_are_read_in_bounded_portions() {
 
 #[test]
 fn a_compressed_portion_holds_only_changes() {
-    use crate::compression::compress;
+    let compress = |raw: &[u8]| crate::compression::compress(crate::compression::Codec::Zstd, raw);
     let name = pieces(chain(A, 100, 10), 1, 0, &[10, 10])[0];
     let nested = Piece { compressed: vec![vec![0; 9_000].into()], ..Piece::default() }.encode_to_vec();
     let large = vec![0; limits::PIECE_FIELD_BYTES + 1];
