@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{Machine, pair_cache};
+use super::Machine;
 use crate::error::Error;
 use crate::limits::{self, Threshold};
 use crate::mvcc::checks::fingerprint::Fingerprint;
@@ -146,18 +146,16 @@ impl Machine {
         scan: &mut Scan,
         pass: Pass,
     ) -> Result<Vec<(usize, KeyValue)>, Error> {
-        let useful = {
+        {
             let state = self.read_state();
             self.check_view(view, &state)?;
             scan.pick(&state);
-            pair_cache::useful_bytes(&state)
-        };
+        }
         let content = view.replacements.0 + view.replacements.1;
         let pairs = match pass {
             Pass::Pairs => {
-                let cached = scan
-                    .is_cacheable()
-                    .then(|| self.pair_cache.of(content, self.own_share().budget(), useful));
+                let cached =
+                    scan.is_cacheable().then(|| self.pair_cache.of(content, self.own_share().budget()));
                 scan.read(&self.history, cached.as_ref().map(|cached| cached as _))
             }
             Pass::Lengths => scan.read_lengths(&self.history),
@@ -175,9 +173,7 @@ impl Machine {
 
     /// Frees the cached pairs that are idle or exceed the budget. Blocks.
     pub(in crate::raft) fn trim_pair_cache(&self) {
-        let (useful, compacted) =
-            self.with_state(|state| (pair_cache::useful_bytes(state), state.compacted()));
-        self.pair_cache.trim(self.own_share().budget(), useful, compacted);
+        self.pair_cache.trim(self.own_share().budget());
     }
 
     fn check_view(&self, view: &View, state: &State) -> Result<(), Error> {

@@ -29,31 +29,6 @@ pub trait RecentPairs {
     fn get(&self, revision: Revision) -> Option<KeyValue>;
     /// Offers a pair that was read from the history. Returns it, or a copy that keeps no record in memory.
     fn keep(&self, revision: Revision, pair: KeyValue) -> KeyValue;
-    /// Returns whether the other pairs of a record that is read should be offered too.
-    fn wants_neighbours(&self) -> bool;
-}
-
-/// Returns the pair of `revision` from `recent`, or reads it and offers it there. Adds the size of the other pairs that
-/// it offers to `bytes`.
-fn read_through(
-    recent: &dyn RecentPairs,
-    reader: &mut Reader<'_>,
-    revision: Revision,
-    bytes: &mut usize,
-) -> Result<KeyValue, Refusal> {
-    if let Some(pair) = recent.get(revision) {
-        return Ok(pair);
-    }
-    let (entry, others) = if recent.wants_neighbours() {
-        reader.read_with_neighbours(revision)?
-    } else {
-        (reader.read(revision)?, Vec::new())
-    };
-    for other in others.into_iter().filter(|other| !other.tombstone) {
-        *bytes += size_of::<KeyValue>() + other.key.len() + other.value.len();
-        recent.keep(other.revision, other.into_kv());
-    }
-    Ok(recent.keep(revision, entry.into_kv()))
 }
 
 /// The progress of a read.
@@ -309,12 +284,16 @@ impl Scan {
         let mut pairs = std::mem::take(&mut self.keys);
         pairs.reserve(self.begin_step());
         self.read_each(history, |scan, reader, wanted| {
-            let mut bytes = 0;
-            let pair = match recent {
-                Some(recent) => read_through(recent, reader, wanted.revision, &mut bytes)?,
-                None => reader.read(wanted.revision)?.into_kv(),
+            let pair = if let Some(pair) = recent.and_then(|recent| recent.get(wanted.revision)) {
+                pair
+            } else {
+                let pair = reader.read(wanted.revision)?.into_kv();
+                match recent {
+                    Some(recent) => recent.keep(wanted.revision, pair),
+                    None => pair,
+                }
             };
-            bytes += pair.key.len() + pair.value.len();
+            let bytes = pair.key.len() + pair.value.len();
             match &mut scan.ranking {
                 Some(ranking) => ranking.add_value(wanted, pair.value),
                 None => pairs.push((wanted.position as usize, rules::shown(&scan.range, pair))),

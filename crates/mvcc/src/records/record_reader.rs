@@ -67,17 +67,6 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns the entry of `revision`, and the other entries of its record.
-    ///
-    /// # Errors
-    /// As for [`Self::read`], except that a large entry without one of its parts is [`Refusal::Unreadable`].
-    pub(crate) fn read_with_neighbours(&self, revision: Revision) -> Result<(Entry, Vec<Entry>), Refusal> {
-        let (base, value) = self.record_of(revision)?;
-        let mut entries = entries(self.history, base, &value)?;
-        let place = entries.iter().position(|entry| entry.revision == revision).ok_or(Refusal::Compacted)?;
-        Ok((entries.swap_remove(place), entries))
-    }
-
     /// Returns the first revision and the content of the only record that can hold `revision`.
     fn record_of(&self, revision: Revision) -> Result<(Revision, Bytes), Refusal> {
         let (key, value) = self.history.floor(&layout::record_key(revision))?.ok_or(Refusal::Compacted)?;

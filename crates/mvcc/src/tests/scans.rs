@@ -26,10 +26,6 @@ impl RecentPairs for AllPairs {
         self.0.borrow_mut().insert(revision, pair.clone());
         pair
     }
-
-    fn wants_neighbours(&self) -> bool {
-        self.0.borrow().len() % 2 == 1
-    }
 }
 
 /// Runs a scan to its end, and `between` after each step.
