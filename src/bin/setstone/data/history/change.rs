@@ -84,7 +84,7 @@ impl Listing<'_> {
             of_put(change.version.to_string()),
             of_put(output::size(change.bytes as u64)),
             change.lease().unwrap_or_default(),
-            self.keys.map(|keys| keys.show(&change.key).to_string()).unwrap_or_default(),
+            self.keys.map_or_default(|keys| keys.show(&change.key)),
         ]
     }
 
@@ -112,7 +112,7 @@ impl Listing<'_> {
 
     pub(super) fn print_differences(&self, out: &mut dyn Write) -> io::Result<()> {
         self.changes.iter().try_for_each(|change| {
-            let key = self.keys.map(|keys| format!(" {}", keys.show(&change.key))).unwrap_or_default();
+            let key = self.keys.map_or_default(|keys| format!(" {}", keys.show(&change.key)));
             writeln!(out, "revision {}: {}{key} ({})", change.revision, change.kind(), self.time(change))?;
             out.write_all(&text::for_output(change.diff.as_deref().unwrap_or_default().as_bytes(), true))
         })
