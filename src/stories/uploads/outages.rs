@@ -172,14 +172,21 @@ async fn the_first_pause_after_a_failed_backup_is_short_and_the_next_one_longer(
 #[apply(story!)]
 #[ignore = "slow"]
 async fn a_folder_that_takes_backups_again_is_noticed_within_a_minute() {
-    let folder = Folder::new();
-    (0..5).for_each(|_| folder.on_store(".snapshot", Mishap::Dropped));
-    let cluster = folder.start(1, full_backups_only).await;
-    within(20 * limits::BACKUP_RETRY, "five failures", async || folder.has_had_mishaps().then_some(())).await;
+    // At this interval, the pause after other failures grows to 80 s.
+    let (folder, every) = (Folder::new(), Duration::from_mins(16));
+    let configure = |config: &mut Config| {
+        full_backups_only(config);
+        settings(config).every = every;
+    };
+    let cluster = folder.found(1, configure).await;
+    let first = cluster.status(0).backups.unwrap().last;
+    (0..4).for_each(|_| folder.on_store(".snapshot", Mishap::Dropped));
+    advance(every).await;
+    within(every, "four failures", async || folder.has_had_mishaps().then_some(())).await;
     advance(BACKUP).await;
     let times = cluster.status(0).backups.unwrap();
     let next_try = times.next_try.unwrap();
-    assert!(times.last.is_none() && (30..60).contains(&(next_try - now() / 1_000)), "{times:?}");
+    assert!(times.last == first && (30..60).contains(&(next_try - now() / 1_000)), "{times:?}");
     is_calm(&cluster, Duration::from_mins(1)).await;
     assert!(cluster.status(0).backups.unwrap().last.unwrap().time.abs_diff(next_try) <= 1);
 }
