@@ -11,7 +11,7 @@ impl Member {
         self.run(&line.split(' ').collect::<Vec<_>>())
     }
 
-    fn document(&self, line: &str) -> Value {
+    pub(super) fn document(&self, line: &str) -> Value {
         json(&self.line(&format!("{line} --json")))
     }
 

@@ -23,8 +23,7 @@ fn write_and_let_the_second_pass(member: &Member) -> String {
         all["revisions"][0]["time"].as_str().unwrap().to_owned()
     };
     let first = time();
-    let later = harness::waiting::until("the next second", async || Some(time()).filter(|now| *now != first));
-    harness::blocking::block_on(later)
+    harness::blocking::until("the next second", || Some(time()).filter(|now| *now != first))
 }
 
 #[test]
