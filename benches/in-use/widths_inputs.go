@@ -16,6 +16,7 @@ const (
 	// Sizes of the value of a key and of an object.
 	keyValueBytes, objectValueBytes = 100, 4096
 	valueSourceBytes                = 16 << 20
+	keysInFolder                    = 100
 )
 
 // valueSources returns text that compresses to about a quarter, as objects in JSON do, and noise that does not
@@ -52,12 +53,15 @@ func cutValue(source string, i, bytes int) string {
 	return source[from : from+bytes]
 }
 
-// folderKey returns the i-th key below a prefix. Each folder has a hundred keys.
+// folderKey returns the i-th key below a prefix.
 func folderKey(prefix string, i int) string {
-	return fmt.Sprintf("%s%05d/key-%02d", prefix, i/100, i%100)
+	return fmt.Sprintf("%s%05d/key-%02d", prefix, i/keysInFolder, i%keysInFolder)
 }
 
 func filledKey(i int) string { return folderKey(filledPrefix, i) }
+
+// filledValue returns the value that putKeys gives to the i-th of n keys.
+func filledValue(i, n, bytes int) string { return textValue(i+n, bytes) }
 
 // ascending returns a function that returns 0, 1, 2 and so on.
 func ascending() func() int {
@@ -86,7 +90,7 @@ func (s *subject) putKeys(prefix string, n, valueBytes int, options ...clientv3.
 	order := rand.New(rand.NewPCG(1, uint64(n))).Perm(n)
 	for batch := range slices.Chunk(order, min(fillBatch, fillBytes/valueBytes)) {
 		writes := listOf(len(batch), func(i int) clientv3.Op {
-			return clientv3.OpPut(folderKey(prefix, batch[i]), textValue(batch[i]+n, valueBytes), options...)
+			return clientv3.OpPut(folderKey(prefix, batch[i]), filledValue(batch[i], n, valueBytes), options...)
 		})
 		revision = must(s.Txn(s.ctx).Then(writes...).Commit()).Header.Revision
 	}

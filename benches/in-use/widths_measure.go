@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -137,16 +138,25 @@ func (s *subject) measureIdleLoad() float64 {
 	return (s.memberCPU() - before).Seconds() / time.Since(begun).Seconds()
 }
 
-// runTool runs a command against the member, and discards its output. It adds the command's CPU time and its peak
-// of memory to the tally.
-func (s *subject) runTool(input string, words ...string) {
+// runTool is runToolInto without the output.
+func (s *subject) runTool(input string, words ...string) { s.runToolInto(nil, input, words...) }
+
+// runUntimed runs a command of Setstone that prepares or checks a measurement.
+func (s *subject) runUntimed(line string) {
+	tally := s.tally
+	s.runTool("", s.setstoneTool(line)...)
+	s.tally = tally
+}
+
+// runToolInto runs a command against the member. It adds the command's CPU time and its peak of memory to the tally.
+func (s *subject) runToolInto(output io.Writer, input string, words ...string) {
 	var problems strings.Builder
 	command := newCommand(words[0], words[1:]...)
 	command.Env = []string{
 		"ETCDCTL_ENDPOINTS=" + s.cluster.url(s.member.client), "ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_DIAL_TIMEOUT=1m",
 		"TMPDIR=" + s.cluster.folder,
 	}
-	command.Stdin, command.Stderr = strings.NewReader(input), &problems
+	command.Stdin, command.Stdout, command.Stderr = strings.NewReader(input), output, &problems
 	check(command.Start())
 	defer context.AfterFunc(s.ctx, func() { command.Process.Kill() })()
 	ended := make(chan error)

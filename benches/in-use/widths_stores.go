@@ -21,6 +21,8 @@ func storeFixtures() []fixture {
 			{"cmd-range-one-large", growingJob, running("etcdctl "+getAll, getAll)},
 		}},
 		{unit: "revisions", small: 200, large: 20_000, fill: fillHotKey, rows: hotKeyRows()},
+		prefixFixture(),
+		timeFixture(),
 	}
 }
 

@@ -25,6 +25,8 @@ type subject struct {
 	webToken string
 	// Revision at which every key had its first value.
 	firstValuesAt int64
+	// The same state as a value of --at, if the fixture has marked it.
+	firstValuesMark string
 	// Ends with the running script, and with it the script's streams.
 	ctx   context.Context
 	tally callTally

@@ -44,6 +44,11 @@ func (s *subject) ownTool(ofEtcd, ofSetstone string) []string {
 	return append([]string{s.cluster.binary}, s.words(ofSetstone)...)
 }
 
+// setstoneTool returns the words of a command of the measured Setstone, whichever contender it runs against.
+func (s *subject) setstoneTool(line string) []string {
+	return append([]string{s.settings.setstone}, s.words(line)...)
+}
+
 // running measures a command of each store's own tool.
 func running(ofEtcd, ofSetstone string) script {
 	return reading(func(s *subject) { s.runTool("", s.ownTool(ofEtcd, ofSetstone)...) })
@@ -58,7 +63,7 @@ func importKeys(s *subject, n int) {
 	for i := range n {
 		check(json.NewEncoder(&lines).Encode(jsonObject{"key": folderKey("/imported/", i), "value": textValue(i, keyValueBytes)}))
 	}
-	s.timeOnce(func() int { s.runTool(lines.String(), s.settings.setstone, "import", "-"); return 0 })
+	s.timeOnce(func() int { s.runTool(lines.String(), s.setstoneTool("import -")...); return 0 })
 }
 
 func hashKeys(s *subject) { must(s.HashKV(s.ctx, s.member.client, 0)) }

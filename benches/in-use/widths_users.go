@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"math/bits"
+	"os"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -38,7 +39,9 @@ func userFixtures() []fixture {
 				must(s.UserAdd(s.ctx, "new", "new"))
 				must(s.UserDelete(s.ctx, "new"))
 			})},
+			{"cmd-reset-root", fixedJob, resetRoot},
 		}},
+		accessFileFixture(),
 		bcryptFixture(),
 		tokenFixture(hmacTokens),
 		tokenFixture(ecdsaTokens),
@@ -141,4 +144,14 @@ func getAtOnce(s *subject, n int) {
 
 func logIn(s *subject) {
 	must(pb.NewAuthClient(s.ActiveConnection()).Authenticate(s.ctx, &pb.AuthenticateRequest{Name: appUser, Password: appUser}))
+}
+
+// resetRoot gives root its password again. The other contenders need a login for that.
+func resetRoot(s *subject, _ int) {
+	words := s.etcdTool("etcdctl user passwd " + rootUser + " --interactive=false" + asRoot)
+	if s.contender == setstoneContender {
+		check(os.WriteFile(s.inFolder("DIR/password"), []byte(rootUser), 0o600))
+		words = s.setstoneTool("user reset-root --bcrypt-cost 4 --password-file DIR/password --data-dir DIR/" + s.member.name)
+	}
+	s.timeWrites(func() int { s.runTool(rootUser+"\n", words...); return 0 })
 }
