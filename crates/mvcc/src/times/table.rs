@@ -94,14 +94,14 @@ impl Table {
         }
     }
 
-    /// Removes the rows of revisions below `compacted`. One that contradicts a later row stays, as the proof that a clock
-    /// was wrong.
+    /// Removes the rows of revisions below `compacted`. The proofs that a clock was wrong stay: the first row, which
+    /// tells when the history began, and any that contradicts a later one.
     pub(crate) fn compact(&mut self, compacted: i64, touched: &mut Vec<i64>) {
         let kept = self.0.partition_point(|row| row.first <= compacted).saturating_sub(1);
         let Some(first) = self.0.get(kept).map(|row| row.first) else { return };
         let earliest = self.rows().skip(kept).map(|row| row.times().from).min().unwrap_or(u64::MAX);
         self.0.retain(|row| {
-            let stays = row.first >= first || row.to > earliest;
+            let stays = row.first == 0 || row.first >= first || row.to > earliest;
             touched.extend((!stays).then_some(row.first));
             stays
         });

@@ -105,7 +105,12 @@ fn times_that_two_clocks_claim_stay_unknown_after_a_compaction() {
     assert!(at(&store, START + 2 * HOUR, now).is_err());
     assert_eq!(at(&store, START + 3 * HOUR, now), Ok(6));
     compact(&mut store, now, 6);
-    assert_eq!(store.state.times.rows().len(), 1);
+    assert_eq!(store.state.times.rows().len(), 2);
+
+    let mut store = written(&[START + 1_000, START + 20_000]);
+    compact(&mut store, START + 20_000, 3);
+    apply(&mut store, START + 9_000, put("k", "v"));
+    assert_eq!(store.state.times(0, 9, now).when(3), When::Unknown, "the oldest revision has the wrong time");
 }
 
 #[test]
