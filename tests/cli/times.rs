@@ -58,7 +58,8 @@ fn a_user_sees_and_undoes_the_changes_of_its_prefix_by_their_time() {
     for (line, text) in [
         (format!("get /bob/tick --at {then}"), "permission denied"),
         ("history --prefix /bob/".to_owned(), "permission denied"),
-        ("get /ann/a --at 2020-01-01T00:00:00Z".to_owned(), "did not keep times yet"),
+        ("get /ann/a --at 2020-01-01T00:00:00Z".to_owned(), "its times begin with"),
+        ("history /ann/a --since 2999-01-01T00:00:00Z".to_owned(), "clock shows only"),
         ("export /ann/ --at 2999-01-01T00:00:00Z".to_owned(), "clock shows only"),
     ] {
         let failed = member.line(&format!("{line} {ANN}"));

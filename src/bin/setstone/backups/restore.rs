@@ -9,7 +9,7 @@ use clap::Args;
 use futures::StreamExt as _;
 use serde_json::json;
 use setstone::Error;
-use setstone::client::{Answer, Client, Connection};
+use setstone::client::{Answer, Client, Connection, Consistency};
 use setstone::internal::embedded::cluster_calls::leader;
 use setstone_backups::folder::names::{Descent, time};
 use setstone_backups::folder::{Folder, Saved};
@@ -168,7 +168,7 @@ async fn restore_prefix(
         }
         (None, Some(at)) => {
             let target = Target::open(options, global).await?;
-            let revision = times::revision_at(&target.client, at).await?;
+            let revision = times::revision_at(&target.client, at, Consistency::Linearizable).await?;
             target.restore_history(revision, out).await
         }
         (None, None) => Err(Failure::usage("name a backup, or a time or revision of the store with --at")),

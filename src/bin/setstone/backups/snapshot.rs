@@ -288,7 +288,8 @@ async fn save(
 /// Returns the failure of a member that sends no snapshot. Without a leader it may refuse the login already, which does not
 /// know what the user wants.
 fn refused(error: Error) -> Failure {
-    let lacks_leader = matches!(Reason::of(&error), Reason::NoLeader | Reason::Starting);
+    // Without a quorum, a login times out.
+    let lacks_leader = matches!(Reason::of(&error), Reason::NoLeader | Reason::Starting | Reason::TimedOut);
     let mut failure = Failure::from(error);
     if lacks_leader {
         failure.text.push_str(

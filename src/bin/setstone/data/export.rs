@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, Write};
 
 use clap::Args;
 use serde::ser::{Serialize, SerializeMap as _, Serializer};
-use setstone::client::{KeyValue, Range};
+use setstone::client::{Consistency, KeyValue, Range};
 use setstone_backups::folder::At;
 
 use super::prefix_read;
@@ -75,7 +75,7 @@ async fn export(arguments: &Arguments, global: &Global, out: &mut dyn Write) -> 
     let mut range = prefix_read::range(&encoding.decode(&arguments.prefix)?, arguments.rev);
     let mut reader = Reader::new(global)?;
     if let Some(at) = arguments.at {
-        range.revision = times::revision_at(&reader.client, at).await?;
+        range.revision = times::revision_at(&reader.client, at, Consistency::Linearizable).await?;
     }
     let working = Working::on("exporting the keys");
     let mut out = working.above(out);

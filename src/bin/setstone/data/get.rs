@@ -173,7 +173,7 @@ pub(crate) async fn run(arguments: Arguments, global: &Global, out: &mut dyn Wri
     }
     let (client, mut range) = (global.client()?, arguments.request()?);
     if let Some(at) = arguments.at {
-        range.revision = times::revision_at(&client, at).await?;
+        range.revision = times::revision_at(&client, at, arguments.consistency()).await?;
     }
     // A script for etcdctl may read slowly. It gets one answer, as from etcdctl, which no compaction can cut short.
     let in_pages = format.is_none()

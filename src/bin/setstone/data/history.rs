@@ -8,7 +8,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::Args;
-use setstone::client::{EventKind, KeyValue, Range, Refusal, Watch, Watched};
+use setstone::client::{Consistency, EventKind, KeyValue, Range, Refusal, Watch, Watched};
 use setstone::internal::embedded::cluster_calls::watch_now;
 use setstone::{Error, ErrorKind};
 use setstone_backups::folder::At;
@@ -161,6 +161,11 @@ pub(crate) async fn run(
     };
     let mut changes = Changes { arguments, range, since, kept: VecDeque::new() };
     let compacted = changes.read_all(&mut reader, global.timeout).await?;
+    if let (Some(At::Revision(_)), Some(compacted)) = (arguments.since, compacted.filter(|at| *at > since)) {
+        eprintln!(
+            "setstone: the history before revision {compacted} is compacted, so changes may be missing"
+        );
+    }
     let Some(first) = changes.kept.front().map(|change| change.revision).or(global.json.then_some(i64::MAX))
     else {
         let text = match (arguments.since, arguments.prefix) {
@@ -170,7 +175,7 @@ pub(crate) async fn run(
         };
         return Err(Failure::new(Exit::NotFound, text));
     };
-    let times = Times::read(&reader.client, first).await?;
+    let times = Times::read(&reader.client, first, Consistency::Linearizable).await?;
     let listing =
         Listing { changes: &changes.kept, times: &times.spans, keys: arguments.prefix.then_some(encoding) };
     if global.json {

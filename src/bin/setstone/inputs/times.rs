@@ -1,7 +1,7 @@
 //! Times in the store's own history: `--at` and `--since`, and the times that `history` shows.
 
 use setstone::Error;
-use setstone::client::Remote;
+use setstone::client::{Consistency, Remote};
 use setstone_backups::folder::At;
 use setstone_backups::folder::names::time;
 use setstone_client::internal;
@@ -25,8 +25,9 @@ pub(crate) struct Times {
 
 impl Times {
     /// Reads the times of the revisions from `first` on.
-    pub(crate) async fn read(client: &Remote, first: i64) -> Result<Self, Error> {
-        let request = ListTimesRequest { first_revision: first, ..ListTimesRequest::default() };
+    pub(crate) async fn read(client: &Remote, first: i64, consistency: Consistency) -> Result<Self, Error> {
+        let serializable = consistency == Consistency::Serializable;
+        let request = ListTimesRequest { first_revision: first, last_revision: 0, serializable };
         let answer = match internal::call(client, "/setstone.times.v1.Times/List", false, request).await {
             Err(Error::Remote { code, .. }) if code == tonic::Code::Unimplemented as i32 => {
                 ListTimesResponse {
@@ -46,8 +47,8 @@ impl Times {
     }
 
     /// Reads all times, and fails if the store keeps none.
-    async fn required(client: &Remote) -> Result<Self, Failure> {
-        let times = Self::read(client, 0).await?;
+    async fn required(client: &Remote, consistency: Consistency) -> Result<Self, Failure> {
+        let times = Self::read(client, 0, consistency).await?;
         match &times.obstacle {
             Some(why) => {
                 Err(Failure::new(Exit::Failed, format!("no times are known: {why}; name a revision")))
@@ -66,7 +67,11 @@ impl Times {
             Err(Unselected::Future) => Err(format!("the member's clock shows only {}", time(self.now))),
             Err(Unselected::TooEarly(first)) => {
                 let is_compacted = self.spans.0.first().is_some_and(|span| span.when.start().is_some());
-                let why = if is_compacted { COMPACTED } else { "the store did not keep times yet" };
+                let why = if is_compacted {
+                    COMPACTED
+                } else {
+                    "its times begin with its start or upgrade, or its last restore, recovery or promotion"
+                };
                 Err(format!("{why}. The first known time is {}. {USE_BACKUP}", time(first)))
             }
             Err(Unselected::Between(before, after)) => {
@@ -114,12 +119,12 @@ fn span(span: &TimeSpan) -> Span {
 }
 
 /// Returns the revision that `--at` names.
-pub(crate) async fn revision_at(client: &Remote, at: At) -> Result<i64, Failure> {
+pub(crate) async fn revision_at(client: &Remote, at: At, consistency: Consistency) -> Result<i64, Failure> {
     let millis = match at {
         At::Revision(revision) => return Ok(revision),
         At::Time(_) | At::Ago(_) => at.millis(SystemClock.unix_millis()).unwrap_or_default(),
     };
-    let selected = Times::required(client).await?.select(millis).map_err(|why| {
+    let selected = Times::required(client, consistency).await?.select(millis).map_err(|why| {
         Failure::new(Exit::Failed, format!("the store cannot tell its state at {}: {why}", time(millis)))
     })?;
     if let Some(rounded) = selected.rounded_to {
@@ -134,6 +139,8 @@ pub(crate) async fn revision_at(client: &Remote, at: At) -> Result<i64, Failure>
 
 /// Parses the value of `--since`, which may also be an age without "ago".
 pub(crate) fn parse_since(text: &str) -> Result<At, String> {
+    // "0 ago" would be now.
+    let text = if text.trim() == "0" { "1" } else { text };
     text.parse().or_else(|error| format!("{text} ago").parse().map_err(|_| error))
 }
 
@@ -143,7 +150,13 @@ pub(crate) async fn first_revision(client: &Remote, since: At) -> Result<i64, Fa
         At::Revision(revision) => return Ok(revision),
         At::Time(_) | At::Ago(_) => since.millis(SystemClock.unix_millis()).unwrap_or_default(),
     };
-    let (first, note) = Times::required(client).await?.first_since(millis);
+    let times = Times::required(client, Consistency::Linearizable).await?;
+    if times.spans.select(millis, times.now) == Err(Unselected::Future) {
+        let text =
+            format!("--since is {}, but the member's clock shows only {}", time(millis), time(times.now));
+        return Err(Failure::new(Exit::Failed, text));
+    }
+    let (first, note) = times.first_since(millis);
     if let Some(note) = note {
         eprintln!("setstone: {note}");
     }
@@ -195,8 +208,8 @@ mod tests {
     #[test]
     fn since_takes_an_age_a_time_or_a_revision() {
         let hour = At::Ago(std::time::Duration::from_hours(1));
-        let parsed = ["1h", "1 hour ago", "@5", "17"].map(|text| parse_since(text).unwrap());
-        assert_eq!(parsed, [hour, hour, At::Time(5_000), At::Revision(17)]);
+        let parsed = ["1h", "1 hour ago", "@5", "17", "0"].map(|text| parse_since(text).unwrap());
+        assert_eq!(parsed, [hour, hour, At::Time(5_000), At::Revision(17), At::Revision(1)]);
         assert!(parse_since("yesterday").is_err());
     }
 }
