@@ -157,7 +157,9 @@ fn documented_command(line: &str) -> Option<Vec<String>> {
     };
     let mut words: Vec<String> = line.split_whitespace().map(value).filter(|word| !word.is_empty()).collect();
     // In a pod, and beside a member, a variable names it.
-    if ["recover", "bootstrap"].contains(&words.get(1)?.as_str()) && !line.contains("--data-dir") {
+    let needs_directory =
+        ["recover", "bootstrap"].contains(&words.get(1)?.as_str()) || line.contains(" reset-root ");
+    if needs_directory && !line.contains("--data-dir") {
         words.extend(["--data-dir".into(), "/data".into()]);
     }
     if is_in_copier && words[1] == "standby" {
