@@ -150,9 +150,12 @@ fn is_demoted(local: &Local) -> bool {
 /// Returns the next update of a session, or `None` if the session has ended.
 async fn next_update(session: &mut Session, progress_requests: &mut mpsc::Receiver<()>) -> Option<Update> {
     loop {
+        let may_ask = !session.is_interrupted();
         tokio::select! {
-            update = session.next() => return update.ok(),
-            Some(()) = progress_requests.recv() => session.ask_progress(),
+            update = session.step() => if let Some(update) = update.ok()? {
+                return Some(update);
+            },
+            Some(()) = progress_requests.recv(), if may_ask => session.ask_progress(),
         }
     }
 }

@@ -120,6 +120,8 @@ pub struct Session {
     live: VecDeque<Arc<SharedEvent>>,
     /// Counts the events in `live`, if they are many.
     live_held: Option<Charge>,
+    /// Whether the previous pairs of the first events in `live` are being read.
+    prepares_live: bool,
     /// Events from the history whose previous pairs are being read.
     pub(super) read: Option<Read>,
     /// Size of the next step through the history, in bytes, if it has proved too large for the free memory.
@@ -160,6 +162,7 @@ impl Hub {
             must_handle: 0,
             live: VecDeque::new(),
             live_held: None,
+            prepares_live: false,
             read: None,
             lacks: None,
             ready: VecDeque::new(),
@@ -312,6 +315,12 @@ impl Session {
         self.progress_requests = self.progress_requests.saturating_add(1);
     }
 
+    /// Returns whether a step was dropped while it read previous pairs. The caller must not let requests cancel its
+    /// repetition. Otherwise a client that sends them faster than the step runs would get no events.
+    pub fn is_interrupted(&self) -> bool {
+        self.prepares_live || self.read.is_some()
+    }
+
     /// Returns the next update. This is cancel safe: dropping the future loses at most the work of one step,
     /// which is repeated.
     ///
@@ -320,39 +329,36 @@ impl Session {
     /// [`ReadFailure::Lost`]: its state is lost.
     pub async fn next(&mut self) -> Result<Update, ReadFailure> {
         loop {
-            self.count_behind(self.table.behind());
-            if self.handle.is_closed() {
-                return Err(ReadFailure::Stopped);
-            }
-            if let Some(update) = self.ready.pop_front() {
+            if let Some(update) = self.step().await? {
                 return Ok(update);
             }
-            let history_first = self.history_turn && self.handled >= self.must_handle;
-            if !history_first {
-                self.take();
-                if !self.live.is_empty() {
-                    if let Some(delivery) = self.next_live().await? {
-                        return Ok(Update::Events(delivery));
-                    }
-                    continue;
-                }
+        }
+    }
+
+    /// Runs one step of [`Self::next`]. It waits for new events only if the session is not interrupted.
+    pub async fn step(&mut self) -> Result<Option<Update>, ReadFailure> {
+        self.count_behind(self.table.behind());
+        if self.handle.is_closed() {
+            return Err(ReadFailure::Stopped);
+        }
+        if let Some(update) = self.ready.pop_front() {
+            return Ok(Some(update));
+        }
+        let history_first = self.history_turn && self.handled >= self.must_handle;
+        if !history_first {
+            self.take();
+            if !self.live.is_empty() {
+                return Ok(self.next_live().await?.map(Update::Events));
             }
-            if self.table.behind() > 0 {
-                self.history_turn = false;
-                if let Some(update) = self.catch_up().await? {
-                    return Ok(update);
-                }
-                continue;
-            }
-            self.history_turn = false;
-            if history_first {
-                continue;
-            }
-            if self.progress() {
-                continue;
-            }
+        }
+        self.history_turn = false;
+        if self.table.behind() > 0 {
+            return self.catch_up().await;
+        }
+        if !history_first && !self.progress() {
             self.wait().await;
         }
+        Ok(None)
     }
 
     /// Takes the queued events from the hub, once all earlier ones are delivered.
@@ -382,7 +388,9 @@ impl Session {
             bytes += event.encoded().len();
             events.push(event.clone());
         }
+        self.prepares_live = true;
         let prepared = self.with_previous(&events, Feed::Hub).await?;
+        self.prepares_live = false;
         self.live.drain(..prepared.events.len());
         Ok(self.deliver(prepared, Feed::Hub))
     }

@@ -67,3 +67,17 @@ fn a_user_sees_and_undoes_the_changes_of_its_prefix_by_their_time() {
         assert!(code(&failed) == 1 && said.contains(text), "{line}: {said}");
     }
 }
+
+/// `history` asks for progress more often than the member needs to read these previous values.
+#[test]
+#[ignore = "slow"]
+fn requests_on_a_watch_stream_do_not_starve_a_large_deletion() {
+    let (member, folder) = (Member::start(&["--memory"]), tempfile::tempdir().unwrap());
+    let line = |key| format!(r#"{{"key":"/o/{key}","value":"{}"}}"#, "v".repeat(3_000));
+    let file = folder.path().join("keys.jsonl");
+    std::fs::write(&file, (0..4_000).map(line).collect::<Vec<_>>().join("\n")).unwrap();
+    member.must(&format!("import {}", file.display()));
+    let revision = json(&member.line("del --prefix /o/ --json"))["header"]["revision"].take();
+    let shown = member.must(&format!("history --prefix /o/ --diff --since {revision} --timeout 60s"));
+    assert_eq!(shown.matches(": deleted /o/").count(), 4_000);
+}

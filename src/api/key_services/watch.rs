@@ -106,7 +106,7 @@ struct WatchCall {
 /// What the call waits for.
 enum Next {
     Request(Result<Option<pb::WatchRequest>, Failure>),
-    Update(Result<Update, ReadFailure>),
+    Update(Result<Option<Update>, ReadFailure>),
     AuthChanged,
     Leaderless(Failure),
     Stopping,
@@ -150,9 +150,9 @@ impl WatchCall {
                     self.requests = None;
                     continue;
                 }
-                // `recheck_watchers` handles it.
-                Next::AuthChanged => continue,
-                Next::Update(Ok(update)) => {
+                // `recheck_watchers` handles a change of users.
+                Next::AuthChanged | Next::Update(Ok(None)) => continue,
+                Next::Update(Ok(Some(update))) => {
                     self.respond(update);
                     continue;
                 }
@@ -187,7 +187,16 @@ impl WatchCall {
         let Self { session, requests, leader, api, caller, auth_changes, dismissed, .. } = self;
         // At most one response waits, so a client that sends requests and does not read is not read from
         // either.
-        let may_receive = requests.is_some() && !session.has_answers();
+        let is_interrupted = session.is_interrupted();
+        let may_receive = requests.is_some() && !session.has_answers() && !is_interrupted;
+        let update = async {
+            loop {
+                let update = session.step().await?;
+                if update.is_some() || is_interrupted {
+                    return Ok(update);
+                }
+            }
+        };
         let rest = async {
             tokio::select! {
                 request = next_request(api, requests), if may_receive => match request {
@@ -200,7 +209,7 @@ impl WatchCall {
                     Ok(None) => Next::Request(Ok(None)),
                     Err(failure) => Next::Request(Err(failure)),
                 },
-                update = session.next() => Next::Update(update),
+                update = update => Next::Update(update),
                 failure = leader.lost(api) => Next::Leaderless(failure),
                 () = dismissed.cancelled() => Next::Stopping,
             }
