@@ -19,7 +19,7 @@ pub(super) enum Form {
     Opened,
     /// It is encrypted, and none does.
     Locked,
-    /// Its first bytes could not be read, or are missing.
+    /// Its first bytes could not be read, or are missing or damaged.
     Unknown,
 }
 
@@ -92,7 +92,10 @@ impl Forms {
                 Ok(form) => {
                     forms.by_name.insert(name, form);
                 }
-                Err(ReadError::NoKey(error) | ReadError::Damaged(error)) => {
+                Err(ReadError::Damaged(error)) => {
+                    forms.error.get_or_insert(error);
+                }
+                Err(ReadError::NoKey(error)) => {
                     forms.by_name.insert(name, Form::Locked);
                     forms.refusal.get_or_insert(error);
                 }

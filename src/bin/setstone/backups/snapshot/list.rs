@@ -51,9 +51,12 @@ pub(super) async fn list(
     let (reachable, refusal) = folder.decide(&mut catalog, |catalog| folder::reachable(catalog, now)).await?;
     let forms = Forms::read(&folder, &catalog).await;
     working.end();
+    if let Some(error) = folder.places.key_error() {
+        return Err(Failure::new(Exit::Failed, format!("the key file cannot be used: {error}")));
+    }
     print_list(&catalog, &forms, &reachable, global.json, out)?;
     if let Some(error) = forms.error {
-        eprintln!("Warning: it is unknown whether some uploads are encrypted: {error}");
+        eprintln!("Warning: the form of some uploads is unknown: {error}");
     }
     if let Some(error) = forms.refusal {
         eprintln!("Warning: the given keys cannot open the uploads that are locked, such as {error}");
