@@ -27,8 +27,10 @@ fn of_other_password(status: &MemberStatus) -> Problem {
         return problem;
     }
     Problem {
-        next_step: "put the source's password of root into that file: a standby takes its users from there"
-            .into(),
+        next_step:
+            "put the source's password of root into that file, and check that the copier runs: a standby \
+                    takes its users from there"
+                .into(),
         ..problem
     }
 }

@@ -104,7 +104,11 @@ async fn outcome(root: &Path, id: u64, timeout: Duration) -> io::Result<Outcome>
         return Ok(Outcome::Refused(text));
     }
     let late = answer(root, id, ANSWER_PATIENCE).await?;
-    Ok(late.unwrap_or_else(|| Outcome::Unknown("the member has not answered; read its log".into())))
+    Ok(late.unwrap_or_else(|| {
+        Outcome::Unknown(
+            "the member has not answered, or a concurrent reset has replaced this one; read its log".into(),
+        )
+    }))
 }
 
 async fn answer(root: &Path, id: u64, patience: Duration) -> io::Result<Option<Outcome>> {
