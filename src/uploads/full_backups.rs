@@ -193,6 +193,7 @@ struct Keeper<M> {
     refused: Option<Written>,
     /// A label that could not be written. It tests the folder before the store is read again.
     probe: Option<Note>,
+    has_stepped: bool,
 }
 
 impl<M: Member> Keeper<M> {
@@ -212,6 +213,7 @@ impl<M: Member> Keeper<M> {
             schedule,
             unverified: None,
             doubtful: None,
+            has_stepped: false,
             suspect: None,
             refused: None,
             probe: None,
@@ -284,6 +286,10 @@ impl<M: Member> Keeper<M> {
         let has_keys = self.folder.check_keys().await.is_ok() && !self.lacks_key();
         let Some(rank) = self.member.rank().filter(|_| has_keys) else { return limits::BACKUP_LOOK_INTERVAL };
         let soon = patience.min(limits::BACKUP_RETRY);
+        if !std::mem::replace(&mut self.has_stepped, true) && !self.until_turn(rank).is_zero() {
+            // The status may have known the newest backup only from this member. The one with the turn reports a failure.
+            let _ = timeout(limits::FOLDER_PATIENCE, self.glance()).await;
+        }
         // A member that has reported a failure keeps looking into the folder, so that it can report the end.
         if self.until_turn(rank).is_zero() || self.member.has_reported_failure() {
             let done = timeout(limits::BACKUP_LONGEST, self.take_turn(rank)).await;
@@ -471,6 +477,17 @@ impl<M: Member> Keeper<M> {
             self.metrics.changes.times.lock().get_or_insert_default().last = None;
         }
         Ok(catalog)
+    }
+
+    /// Shows the newest backup of the folder, and changes nothing else.
+    async fn glance(&self) -> Result<(), PlaceError> {
+        let (mut catalog, own) = (self.folder.catalog().await?, self.member.id().0);
+        let newest = |catalog: &Catalog| Ok(History::whole(&Lineage::new(catalog), own)?.newest_backup());
+        if let Some(name) = self.folder.decide(&mut catalog, newest).await? {
+            let file = catalog.files.iter().find(|file| file.name == name.to_string());
+            self.show_newest(name, file.map_or(0, |file| file.bytes));
+        }
+        Ok(())
     }
 
     /// Writes a backup under a new name.
