@@ -155,7 +155,12 @@ fn documented_command(line: &str) -> Option<Vec<String>> {
         "N" | "\"$REVISION\"" => "3".to_owned(),
         word => word.trim_matches('\\').to_owned(),
     };
-    let mut words: Vec<String> = line.split_whitespace().map(value).filter(|word| !word.is_empty()).collect();
+    let mut words: Vec<String> = line
+        .replace("'1 hour ago'", "@1")
+        .split_whitespace()
+        .map(value)
+        .filter(|word| !word.is_empty())
+        .collect();
     // In a pod, and beside a member, a variable names it.
     let needs_directory =
         ["recover", "bootstrap"].contains(&words.get(1)?.as_str()) || line.contains(" reset-root ");
