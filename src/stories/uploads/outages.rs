@@ -287,3 +287,16 @@ async fn a_folder_that_has_lost_all_its_full_backups_is_mended() {
     folder.lose("");
     is_mended(&folder, &cluster).await;
 }
+
+#[apply(story!)]
+#[ignore = "slow"]
+async fn a_restarted_member_knows_the_last_backup_whatever_its_turn() {
+    let folder = Folder::new();
+    let mut cluster = folder.found(3, full_backups_only).await;
+    for member in 0..3 {
+        cluster.stop(member).await;
+        cluster.start_again(member).await;
+        advance(limits::BACKUP_LOOK_INTERVAL + BACKUP).await;
+        assert!(cluster.status(member).own_backups.unwrap().last.is_some(), "member {member}");
+    }
+}
