@@ -112,12 +112,16 @@ fn commands_that_show_keys_work_at_a_standby_and_say_that_they_may_be_old() {
     let (east, west) = pair();
     east.must("bench put --keep --sequential --key-prefix many/ --key-space 100 --total 100");
     assert_eq!(code(&standby(&west, Some(&east), "reload --yes")), 0);
-    for line in ["ls", "ls many/", "export ", "export many/", "export a --rev 2", "history a"] {
+    for line in ["ls", "ls many/", "export ", "export many/", "export a --rev 2"] {
         let [current, old] = [&east, &west].map(|at| at.run(&line.split(' ').collect::<Vec<_>>()));
         assert_eq!((code(&old), stdout(&old)), (0, stdout(&current)), "{line}");
         let notes = [&current, &old].map(|output| stderr(output).matches("reads are serializable").count());
         assert_eq!(notes, [0, 1], "{line}");
     }
+    let history = west.run(&["history", "a"]);
+    assert!(stdout(&history).contains("2  unknown  created"), "{history:?}");
+    assert!(stderr(&history).contains("reads are serializable"), "{history:?}");
+    assert_fails(&west.run(&["export", "a", "--at", "1s ago"]), 1, "a standby keeps no times");
     let refused = west.run(&["get", "a"]);
     assert_fails(&refused, 1, "--serializable");
     assert!(!stderr(&refused).contains("--cut-over"), "{refused:?}");
