@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
+use setstone_types::crc;
 use tokio::time::{Instant, sleep};
 
 use super::volume::Volume;
@@ -35,13 +36,13 @@ impl Volume {
             run_blocking(&*self.tasks, move || read_small_file(&*files, &path, limits::PROGRESS_FILE_BYTES));
         let bytes = read.await.ok()?.ok()?;
         let (body, sum) = bytes.split_last_chunk()?;
-        (crc32c::crc32c(body).to_le_bytes() == *sum).then(|| body.to_vec())
+        (crc::crc32c(body).to_le_bytes() == *sum).then(|| body.to_vec())
     }
 
     /// Replaces a file in the data directory.
     pub(super) async fn save(&self, name: &str, body: &[u8]) -> std::io::Result<()> {
         let (files, path) = (self.files.clone(), self.directory.join(name));
-        let bytes = [body, &crc32c::crc32c(body).to_le_bytes()].concat();
+        let bytes = [body, &crc::crc32c(body).to_le_bytes()].concat();
         run_blocking(&*self.tasks, move || replace_file(&*files, &path, &bytes)).await?
     }
 }

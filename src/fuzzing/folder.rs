@@ -213,7 +213,7 @@ fn sealed(name: &PieceName, fields: &[u8]) -> Vec<u8> {
     let mut file = encoder.finish().to_vec();
     file.truncate(length);
     file.extend_from_slice(fields);
-    file.extend(crc32c::crc32c(&file).to_le_bytes());
+    file.extend(setstone_types::crc::crc32c(&file).to_le_bytes());
     file
 }
 

@@ -226,7 +226,8 @@ fn the_memory_for_a_piece_does_not_depend_on_its_size() {
     let sound = std::fs::read(&piece).unwrap();
     let extend = |fields: &[u8]| {
         let body = [&sound[..sound.len() - 4], fields].concat();
-        std::fs::write(&piece, [&body[..], &crc32c::crc32c(&body).to_le_bytes()].concat()).unwrap();
+        std::fs::write(&piece, [&body[..], &setstone_types::crc::crc32c(&body).to_le_bytes()].concat())
+            .unwrap();
     };
     let check = |is_sound: bool| {
         let (done, memory) = measured_status(&folder);

@@ -200,7 +200,10 @@ fn a_list_shows_what_is_plain_and_what_it_may_not_read() {
         assert_eq!(forms, ["plain", "encrypted", "unknown"], "{document}");
     }
     let listed = list(&[]);
-    assert!(code(&listed) == 0 && stderr(&listed).contains("the form of some uploads is unknown"), "{listed:?}");
+    assert!(
+        code(&listed) == 0 && stderr(&listed).contains("the form of some uploads is unknown"),
+        "{listed:?}"
+    );
     let table = stdout(&listed).split_whitespace().collect::<Vec<_>>().join(" ");
     for row in ["1 plain", "3 unknown", "plain 1 2026-01-31T06:00:00Z 2026-01-31T06:30:00Z"] {
         assert!(table.contains(row), "{table}");

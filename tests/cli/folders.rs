@@ -186,7 +186,7 @@ fn write_month(folder: &Folder, backup: &str) -> i64 {
                 };
                 message::encode(5, &change, &mut piece);
             }
-            piece.extend(crc32c::crc32c(&piece).to_le_bytes());
+            piece.extend(setstone_types::crc::crc32c(&piece).to_le_bytes());
             std::fs::write(format!("{}/{name}", folder.path), piece).unwrap();
         }
     }

@@ -51,7 +51,7 @@ fn of_later_etcd(content: &[u8]) -> Vec<u8> {
 /// Returns a backup in the form of Setstone 0.1, with a later version of it.
 fn of_later_setstone() -> Vec<u8> {
     let prefix = [&b"SETSNAP\0"[..], &9_u32.to_le_bytes()].concat();
-    let checksum = crc32c::crc32c(&prefix).to_le_bytes();
+    let checksum = setstone_types::crc::crc32c(&prefix).to_le_bytes();
     with_digest(&[&prefix, &checksum[..], &[0; 1_008]].concat())
 }
 

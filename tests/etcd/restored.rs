@@ -50,7 +50,9 @@ fn restore_member(backup: &Path, member: &Member, cluster: &str) {
 fn files_of_etcd(member: &Member, folder: &str) -> BTreeMap<PathBuf, u32> {
     let files = ["snap", "wal"].map(|part| fs::read_dir(member.data.join(folder).join(part)).unwrap());
     let paths = files.into_iter().flatten().map(|entry| entry.unwrap().path());
-    paths.map(|path| (path.file_name().unwrap().into(), crc32c::crc32c(&fs::read(path).unwrap()))).collect()
+    paths
+        .map(|path| (path.file_name().unwrap().into(), setstone_types::crc::crc32c(&fs::read(path).unwrap())))
+        .collect()
 }
 
 fn put_database_back(member: &Member) {

@@ -154,7 +154,8 @@ async fn formats_of_another_version_and_damaged_identities() {
     version(segment(&log));
     // Write the checksum of the other 508 bytes, so that this is a valid header of a later version.
     edit(&segment(&log), |bytes| {
-        let checksum = crc32c::crc32c_append(crc32c::crc32c(&bytes[..12]), &bytes[16..512]);
+        let checksum =
+            setstone_types::crc::crc32c_append(setstone_types::crc::crc32c(&bytes[..12]), &bytes[16..512]);
         bytes[12..16].copy_from_slice(&checksum.to_le_bytes());
     });
     let damaged = change("identity-damage");

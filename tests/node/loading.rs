@@ -179,7 +179,8 @@ async fn a_disk_that_cannot_be_opened_leaves_no_port_behind() {
     // A valid header of a later version.
     let mut later = good.clone();
     later[8..12].copy_from_slice(&9_u32.to_le_bytes());
-    let checksum = crc32c::crc32c_append(crc32c::crc32c(&later[..12]), &later[16..512]);
+    let checksum =
+        setstone_types::crc::crc32c_append(setstone_types::crc::crc32c(&later[..12]), &later[16..512]);
     later[12..16].copy_from_slice(&checksum.to_le_bytes());
     std::fs::write(&segment, later).unwrap();
     for _ in 0..2 {

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use setstone_types::crc;
 
 use super::auth::{Accounts, Permission, User};
 use super::cluster_state::cluster::ClusterEvent;
@@ -179,8 +180,8 @@ pub struct Portion {
 
 /// Returns the digest of a content after one more item. That of no items is 0.
 pub fn digest(digest: u32, item: &RestoreItem) -> u32 {
-    let number = |digest, number: i64| crc32c::crc32c_append(digest, &number.to_le_bytes());
-    let bytes = |digest, bytes: &[u8]| crc32c::crc32c_append(number(digest, bytes.len() as i64), bytes);
+    let number = |digest, number: i64| crc::crc32c_append(digest, &number.to_le_bytes());
+    let bytes = |digest, bytes: &[u8]| crc::crc32c_append(number(digest, bytes.len() as i64), bytes);
     match item {
         RestoreItem::Lease { id, ttl } => number(number(digest, *id), *ttl),
         // Members of all versions must agree, and the released ones begin a limit with two zeros.

@@ -1,7 +1,7 @@
 //! The values and limits that clients and members share. It is pure, and it is not a public API: programs use the
 //! packages `setstone` and `setstone-client`, which export some of these types. `ARCHITECTURE.md` has the map.
 //!
-//! * `hash`, `random`: small hash functions; the source from which ids are drawn
+//! * `crc`, `hash`, `random`: CRC32C; small hash functions; the source from which ids are drawn
 //! * `identity`: ids, levels and memberships
 //! * `invariant`: the macro that states what must hold inside a part
 //! * `limits`: the limits with their reasons, and the thresholds
@@ -10,6 +10,8 @@
 // Tests set up the world that they test in.
 #![cfg_attr(test, allow(clippy::disallowed_methods))]
 
+#[cfg(feature = "crc")]
+pub mod crc;
 pub mod hash;
 #[allow(missing_docs)]
 pub mod identity;

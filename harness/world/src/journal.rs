@@ -15,6 +15,7 @@ use setstone_env::Files;
 use setstone_env::files::{File, Open};
 use setstone_storage::engine::state::EngineKind;
 use setstone_storage::engine::{Batch, Engine, EngineError, MemoryEngine, Result};
+use setstone_types::crc;
 
 /// Name of the file.
 pub const NAME: &str = "journal";
@@ -70,7 +71,7 @@ fn next_batch(bytes: &[u8], position: usize) -> Result<Option<&[u8]>> {
     let Some((mut header, rest)) = rest.split_at_checked(HEADER) else { return Ok(None) };
     let (length, crc) = (header.get_u32_le() as usize, header.get_u32_le());
     let Some(body) = rest.get(..length) else { return Ok(None) };
-    if length == 0 || crc32c::crc32c(body) != crc {
+    if length == 0 || crc::crc32c(body) != crc {
         return Err(damaged());
     }
     Ok(Some(body))
@@ -92,7 +93,7 @@ fn encode(batch: &Batch) -> Vec<u8> {
     }
     let mut framed = Vec::with_capacity(HEADER + body.len());
     framed.put_u32_le(body.len() as u32);
-    framed.put_u32_le(crc32c::crc32c(&body));
+    framed.put_u32_le(crc::crc32c(&body));
     framed.put_slice(&body);
     framed
 }

@@ -1,6 +1,7 @@
 //! What a member answers from its own state, without asking the leader.
 
 use openraft::async_runtime::watch::WatchReceiver;
+use setstone_types::crc;
 use tokio::time::Instant;
 
 use super::Reads;
@@ -150,7 +151,7 @@ impl Reads {
             let mut crc = 0;
             let visited = pin.visit_verified(&mut |key, value| {
                 if layout::is_content(key) {
-                    crc = crc32c::crc32c_append(crc32c::crc32c_append(crc, key), value);
+                    crc = crc::crc32c_append(crc::crc32c_append(crc, key), value);
                 }
                 Ok(())
             });

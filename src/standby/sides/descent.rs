@@ -89,7 +89,10 @@ async fn pairs(snapshot: &Snapshot, revision: i64) -> Result<Pairs, Error> {
                 keys.remove(&key);
             } else if change.revision <= revision {
                 let (create, modified, version) = (change.create_revision, change.revision, change.version);
-                keys.insert(key, Pair { create, modified, version, value: crc32c::crc32c(&change.value) });
+                keys.insert(
+                    key,
+                    Pair { create, modified, version, value: setstone_types::crc::crc32c(&change.value) },
+                );
             }
         }
         Ok(Pairs { revision, keys })

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use prost::Message;
+use setstone_types::crc;
 
 use super::keys::{self, RevisionKey};
 use super::reader::{Settings, compacted, open_database};
@@ -62,10 +63,10 @@ pub fn status(files: &dyn Files, path: &Path) -> Result<Status, BackupError> {
     };
     let mut live = BTreeSet::new();
     for name in database.buckets() {
-        status.hash = crc32c::crc32c_append(status.hash, name);
+        status.hash = crc::crc32c_append(status.hash, name);
         let Some(mut pairs) = database.read(name)? else { continue };
         while let Some((key, value)) = pairs.next_pair()? {
-            status.hash = crc32c::crc32c_append(crc32c::crc32c_append(status.hash, &key), &value);
+            status.hash = crc::crc32c_append(crc::crc32c_append(status.hash, &key), &value);
             status.items += 1;
             status.leases += u64::from(name == keys::LEASE);
             if name == keys::KEY {

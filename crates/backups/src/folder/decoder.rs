@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use prost::Message as _;
+use setstone_types::crc;
 
 use super::last_changes::LastChanges;
 use super::names::PieceName;
@@ -217,7 +218,7 @@ impl Decoder {
     fn take(&mut self, length: usize, end: u64) -> Result<Bytes, String> {
         self.offset = self.end_after(length as u64, end)?;
         let bytes = self.waiting.split_to(length).freeze();
-        self.sum = crc32c::crc32c_append(self.sum, &bytes);
+        self.sum = crc::crc32c_append(self.sum, &bytes);
         Ok(bytes)
     }
 
@@ -302,6 +303,6 @@ pub(super) fn add_to_mark(mark: Option<u32>, change: &Change) -> Option<u32> {
     let numbers = [change.create_revision, change.version, change.lease, change.key.len() as i64];
     let fields = [numbers.map(i64::to_le_bytes).as_flattened(), &change.key, &change.value]
         .into_iter()
-        .fold(mark.unwrap_or(0), crc32c::crc32c_append);
+        .fold(mark.unwrap_or(0), crc::crc32c_append);
     Some(fields)
 }

@@ -59,7 +59,7 @@ impl Encoder {
     }
 
     pub fn finish(mut self) -> Bytes {
-        let sum = crc32c::crc32c(&self.bytes);
+        let sum = setstone_types::crc::crc32c(&self.bytes);
         self.bytes.extend_from_slice(&sum.to_le_bytes());
         self.bytes.into()
     }

@@ -295,7 +295,10 @@ struct Sum {
 
 impl Sum {
     fn with(self, more: &[u8]) -> Self {
-        Self { bytes: self.bytes + more.len() as u64, crc: crc32c::crc32c_append(self.crc, more) }
+        Self {
+            bytes: self.bytes + more.len() as u64,
+            crc: setstone_types::crc::crc32c_append(self.crc, more),
+        }
     }
 }
 

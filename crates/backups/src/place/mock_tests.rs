@@ -174,7 +174,7 @@ impl State {
         };
         let tag = format!(
             "last-modified: Thu, 01 Jan 2026 00:00:00 GMT\r\netag: \"{}\"\r\n",
-            crc32c::crc32c(content)
+            setstone_types::crc::crc32c(content)
         );
         let Some(range) = request.headers.get("range") else { return (200, tag, content.clone()) };
         let from: usize = range.trim_start_matches("bytes=").split('-').next().unwrap().parse().unwrap();

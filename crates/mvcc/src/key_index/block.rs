@@ -198,7 +198,7 @@ fn summary<V: Counted>(entries: &[(Key, V)]) -> Summary {
 
 /// Returns the tag of a key. Keys that a client chooses to have the same tag cost at most [`FULL`] comparisons.
 fn tag(key: &[u8]) -> u8 {
-    crc32c::crc32c(key) as u8
+    setstone_types::crc::crc32c(key) as u8
 }
 
 #[cfg(test)]

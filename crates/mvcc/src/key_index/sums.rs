@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{BufMut, BytesMut};
 use prost::encoding::encode_varint;
+use setstone_types::crc;
 pub use setstone_types::mvcc::KvHash;
 
 use super::index::Index;
@@ -81,7 +82,7 @@ pub(crate) struct EtcdSum {
 impl EtcdSum {
     /// Starts the hash at `through` of a store that was compacted at `compacted`.
     pub(crate) fn new(compacted: i64, through: i64) -> Self {
-        let begin = crc32c::crc32c(BUCKET);
+        let begin = crc::crc32c(BUCKET);
         Self { compacted, through, existing: begin, all: begin, found: false }
     }
 
@@ -131,7 +132,7 @@ fn add_stored(hash: u32, stored: &Stored) -> u32 {
     bytes(&mut head, 0x0a, key.len());
     head.put_slice(key);
     if *tombstone {
-        return crc32c::crc32c_append(hash, &head);
+        return crc::crc32c_append(hash, &head);
     }
     number(&mut head, 0x10, *create);
     number(&mut head, 0x18, revision.main);
@@ -141,7 +142,7 @@ fn add_stored(hash: u32, stored: &Stored) -> u32 {
     }
     let mut tail = BytesMut::new();
     number(&mut tail, 0x30, *lease);
-    crc32c::crc32c_append(stored.add_value_to(crc32c::crc32c_append(hash, &head)), &tail)
+    crc::crc32c_append(stored.add_value_to(crc::crc32c_append(hash, &head)), &tail)
 }
 
 /// Returns the hash after one more entry.
@@ -157,6 +158,6 @@ pub(crate) fn add_fields(hash: u32, stored: &Stored) -> u32 {
         key.len() as i64,
         stored.value_length() as i64,
     ];
-    let hash = crc32c::crc32c_append(hash, numbers.map(i64::to_le_bytes).as_flattened());
-    stored.add_value_to(crc32c::crc32c_append(hash, key))
+    let hash = crc::crc32c_append(hash, numbers.map(i64::to_le_bytes).as_flattened());
+    stored.add_value_to(crc::crc32c_append(hash, key))
 }

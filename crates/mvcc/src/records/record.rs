@@ -15,6 +15,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint};
+use setstone_types::crc;
 
 use super::frames::Frames;
 use super::layout;
@@ -95,7 +96,7 @@ impl StoredValue {
             return Ok(());
         };
         let raw = compression::decompress_to(&self.bytes, self.length(), out).ok_or(Damage::Truncated)?;
-        let expected = crc32c::crc32c_append(of_key, raw);
+        let expected = crc::crc32c_append(of_key, raw);
         if found == expected { Ok(()) } else { Err(Damage::Checksum { expected, found }) }
     }
 }
@@ -121,12 +122,12 @@ impl Stored {
     pub(crate) fn add_value_to(&self, crc: u32) -> u32 {
         static ZEROS: [u8; 32 << 10] = [0; 32 << 10];
         let Some(Compressed { checksum, .. }) = self.compressed else {
-            return crc32c::crc32c_append(crc, &self.entry.value);
+            return crc::crc32c_append(crc, &self.entry.value);
         };
         // A CRC is linear: the effect of another start depends on the number of bytes, and not on what they are.
-        let (mut effect, length) = (!(crc ^ crc32c::crc32c(&self.entry.key)), self.value_length());
+        let (mut effect, length) = (!(crc ^ crc::crc32c(&self.entry.key)), self.value_length());
         for at in (0..length).step_by(ZEROS.len()) {
-            effect = crc32c::crc32c_append(effect, ZEROS.get(..length - at).unwrap_or(&ZEROS));
+            effect = crc::crc32c_append(effect, ZEROS.get(..length - at).unwrap_or(&ZEROS));
         }
         checksum ^ !effect
     }
@@ -134,7 +135,7 @@ impl Stored {
     /// Returns the entry with an empty value, and the value.
     pub fn into_parts(self) -> (Entry, StoredValue) {
         let Self { mut entry, compressed } = self;
-        let compressed = compressed.map(|compressed| (compressed, crc32c::crc32c(&entry.key)));
+        let compressed = compressed.map(|compressed| (compressed, crc::crc32c(&entry.key)));
         let bytes = std::mem::take(&mut entry.value);
         (entry, StoredValue { bytes, compressed })
     }
@@ -153,7 +154,7 @@ impl Stored {
 impl Entry {
     /// Returns the CRC32C of key and value.
     pub(super) fn checksum(&self) -> u32 {
-        crc32c::crc32c_append(crc32c::crc32c(&self.key), &self.value)
+        crc::crc32c_append(crc::crc32c(&self.key), &self.value)
     }
 
     pub(crate) fn into_kv(self) -> KeyValue {

@@ -11,6 +11,7 @@
 //! | small | an item of the small state: numbers (8 bytes each, little-endian), then its own encoding |
 
 use bytes::{BufMut, Bytes, BytesMut};
+use setstone_types::crc;
 
 /// Version of the format.
 pub(crate) const FORMAT: u8 = 1;
@@ -79,8 +80,8 @@ pub(crate) fn seal(key: &[u8], mut out: BytesMut) -> Bytes {
 }
 
 fn checksum(key: &[u8], value: &[u8]) -> u32 {
-    let crc = crc32c::crc32c_append(crc32c::crc32c(key), value.get(..2).unwrap_or_default());
-    crc32c::crc32c_append(crc, value.get(HEADER..).unwrap_or_default())
+    let crc = crc::crc32c_append(crc::crc32c(key), value.get(..2).unwrap_or_default());
+    crc::crc32c_append(crc, value.get(HEADER..).unwrap_or_default())
 }
 
 /// Returns kind and body of a sealed value without verifying its checksum. Used for reads, because the value

@@ -17,7 +17,7 @@ pub struct Tally {
 impl Tally {
     /// Returns the tally of one item with these numbers and byte strings.
     pub(crate) fn of(numbers: &[i64], strings: &[&[u8]]) -> Self {
-        let crc = strings.iter().fold(0, |crc, string| crc32c::crc32c_append(crc, string));
+        let crc = strings.iter().fold(0, |crc, string| setstone_types::crc::crc32c_append(crc, string));
         Self::of_checksum(numbers, strings.iter().map(|string| string.len()), crc)
     }
 

@@ -279,7 +279,7 @@ fn checksum_of(format: u32, body: &[u8]) -> u32 {
     checked.extend_from_slice(&format.to_le_bytes());
     checked.extend_from_slice(&(body.len() as u32).to_le_bytes());
     checked.extend_from_slice(body);
-    crc32c::crc32c(&checked)
+    setstone_types::crc::crc32c(&checked)
 }
 
 /// Returns whether an untrusted text looks like a version.

@@ -22,6 +22,7 @@
 
 use bytes::Bytes;
 use prost::Message;
+use setstone_types::crc;
 
 use super::{LogId, Vote};
 
@@ -199,7 +200,7 @@ pub fn encode_header(header: &SegmentHeader) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES as usize);
     bytes.extend_from_slice(MAGIC);
     bytes.extend_from_slice(&VERSION.to_le_bytes());
-    let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes), &rest);
+    let crc = crc::crc32c_append(crc::crc32c(&bytes), &rest);
     bytes.extend_from_slice(&crc.to_le_bytes());
     bytes.extend_from_slice(&rest);
     bytes
@@ -211,7 +212,7 @@ pub fn decode_header(bytes: &[u8]) -> Result<SegmentHeader, BadHeader> {
     let (start, rest) = sector.split_at_checked(16).ok_or(BadHeader::Damaged)?;
     let crc = read_u32(start, 12).ok_or(BadHeader::Damaged)?;
     let covered = start.get(..12).ok_or(BadHeader::Damaged)?;
-    let sound = cfg!(fuzzing) || crc32c::crc32c_append(crc32c::crc32c(covered), rest) == crc;
+    let sound = cfg!(fuzzing) || crc::crc32c_append(crc::crc32c(covered), rest) == crc;
     if !start.starts_with(MAGIC) || !sound {
         return Err(BadHeader::Damaged);
     }
@@ -336,7 +337,7 @@ impl WriteBuffer {
             place.copy_from_slice(&u16::try_from(empty).unwrap_or(u16::MAX).to_le_bytes());
         }
         let covered = self.bytes.get(self.last_record + 4..).unwrap_or_default();
-        let crc = crc32c::crc32c_append(self.salt, covered);
+        let crc = crc::crc32c_append(self.salt, covered);
         if let Some(place) = self.bytes.get_mut(self.last_record..self.last_record + 4) {
             place.copy_from_slice(&crc.to_le_bytes());
         }
@@ -369,7 +370,7 @@ pub fn record_at(salt: u32, bytes: &[u8]) -> Option<(RecordHeader, u8, &[u8])> {
     let end = RECORD_HEADER_BYTES.checked_add(length)?;
     let covered = bytes.get(4..end)?;
     let write = read_u64(bytes, 8)?;
-    let sound = crc32c::crc32c_append(salt, covered) == read_u32(bytes, 0)?;
+    let sound = crc::crc32c_append(salt, covered) == read_u32(bytes, 0)?;
     if write == 0 || !(sound || cfg!(fuzzing)) {
         return None;
     }
@@ -429,7 +430,7 @@ pub(super) fn is_valid_with_mended_header(salt: u32, bytes: &[u8], write: u64) -
     candidates.filter(|mended| mended != header).any(|mended| {
         let [_, _, _, _, covered @ ..] = &mended;
         let body = read_u32(&mended, 4).and_then(|length| rest.get(..length as usize));
-        let crc = body.map(|body| crc32c::crc32c_append(crc32c::crc32c_append(salt, covered), body));
+        let crc = body.map(|body| crc::crc32c_append(crc::crc32c_append(salt, covered), body));
         crc.is_some() && crc == read_u32(&mended, 0)
     })
 }

@@ -11,6 +11,7 @@
 
 use bytes::{Buf, BytesMut};
 use prost::Message;
+use setstone_types::crc;
 
 use prost::encoding::{decode_varint, encode_varint};
 
@@ -76,7 +77,7 @@ fn from_message(id: &LogIdMessage) -> LogId {
 pub(super) fn prefix() -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.extend_from_slice(&VERSION.to_le_bytes());
-    let crc = crc32c::crc32c(&bytes);
+    let crc = crc::crc32c(&bytes);
     bytes.extend_from_slice(&crc.to_le_bytes());
     bytes
 }
@@ -90,7 +91,7 @@ pub fn is_snapshot(start: &[u8]) -> bool {
 pub(super) fn version(prefix: &[u8]) -> Option<u32> {
     let covered = prefix.get(..12)?;
     let crc = read_u32(prefix, 12)?;
-    if !covered.starts_with(MAGIC) || crc32c::crc32c(covered) != crc {
+    if !covered.starts_with(MAGIC) || crc::crc32c(covered) != crc {
         return None;
     }
     read_u32(prefix, 8)
@@ -126,7 +127,7 @@ pub(super) fn push_block(out: &mut Vec<u8>, ordinal: u32, kind: Kind, payload: &
     out.extend_from_slice(&ordinal.to_le_bytes());
     out.extend_from_slice(&[kind as u8, 0, 0, 0]);
     out.extend_from_slice(payload);
-    let crc = crc32c::crc32c(out.get(start + 4..).unwrap_or_default());
+    let crc = crc::crc32c(out.get(start + 4..).unwrap_or_default());
     if let Some(place) = out.get_mut(start..start + 4) {
         place.copy_from_slice(&crc.to_le_bytes());
     }
@@ -151,7 +152,7 @@ pub(super) fn block_header(bytes: &[u8]) -> Option<BlockHeader> {
 
 /// Returns the kind of a block if its checksum is correct and it has the expected ordinal.
 pub(super) fn check_block(header: BlockHeader, whole: &[u8], ordinal: u32) -> Option<Kind> {
-    let checked = cfg!(fuzzing) || crc32c::crc32c(whole.get(4..)?) == header.crc;
+    let checked = cfg!(fuzzing) || crc::crc32c(whole.get(4..)?) == header.crc;
     let sound = checked && header.ordinal == ordinal;
     match header.kind {
         1 if sound => Some(Kind::Header),

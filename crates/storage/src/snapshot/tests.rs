@@ -164,7 +164,7 @@ fn bytes_behind_the_end_blocks_of_another_snapshot_and_other_versions_are_refuse
     assert!(matches!(put(&mixed), Err(SnapshotError::Damaged(damage)) if damage.reason.contains("digest")));
     let mut version = sound.to_vec();
     version[8] = 9;
-    let crc = crc32c::crc32c(&version[..12]).to_le_bytes();
+    let crc = setstone_types::crc::crc32c(&version[..12]).to_le_bytes();
     version[12..16].copy_from_slice(&crc);
     assert!(matches!(put(&version), Err(SnapshotError::Version { found: 9, supported: 1, .. })));
 }

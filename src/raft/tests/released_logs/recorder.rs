@@ -35,7 +35,7 @@ async fn record_the_log_of_a_release() {
     let [release, binary] = ["RELEASE", "RELEASE_BIN"].map(|name| std::env::var(name).expect(name));
     let (volume, address) = (tempfile::tempdir().unwrap(), harness::ports::free_address().to_string());
     // Each release gets other commands.
-    let mut script = Script::new(crc32c::crc32c(release.as_bytes()).into());
+    let mut script = Script::new(setstone_types::crc::crc32c(release.as_bytes()).into());
     let mut results = Results::default();
     for _ in 0..STARTS {
         let (leader, applied) = Leader::start(&binary, volume.path(), &address).await;

@@ -91,7 +91,7 @@ pub(super) fn content(mut frame: Bytes) -> Option<Bytes> {
 
 /// Returns the first bytes of a frame with this content.
 pub(super) fn frame_head(content: &[u8]) -> [u8; FRAME as usize] {
-    (u64::from(content.len() as u32) | u64::from(crc32c::crc32c(content)) << 32).to_le_bytes()
+    (u64::from(content.len() as u32) | u64::from(setstone_types::crc::crc32c(content)) << 32).to_le_bytes()
 }
 
 /// Appends pages to the newest file.

@@ -182,7 +182,7 @@ fn another_format_version_is_told_from_damage() {
     header[8] = 2;
     let mut covered = header[..12].to_vec();
     covered.extend_from_slice(&header[16..]);
-    header[12..16].copy_from_slice(&crc32c::crc32c(&covered).to_le_bytes());
+    header[12..16].copy_from_slice(&setstone_types::crc::crc32c(&covered).to_le_bytes());
     file.write_at(&header, 0).unwrap();
     let error = open(&world).unwrap_err();
     assert!(matches!(&error, OpenError::Version { found: 2, supported: 1, file } if *file == path));

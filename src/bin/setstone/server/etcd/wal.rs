@@ -135,7 +135,7 @@ impl Scan {
             let expected = match record.kind {
                 // Older files may have been removed.
                 CHECKSUM => self.checksum.unwrap_or(record.checksum),
-                _ => crc32c::crc32c_append(self.checksum.unwrap_or(0), &record.data),
+                _ => setstone_types::crc::crc32c_append(self.checksum.unwrap_or(0), &record.data),
             };
             if record.checksum != expected {
                 return Err("a record has a wrong checksum".into());
@@ -230,7 +230,7 @@ mod tests {
         let mut records = vec![Record { kind: CHECKSUM, checksum: *checksum, data: Bytes::new() }];
         for (index, data) in entries {
             let data = Entry { kind: 0, index: *index, data: (*data).into() }.encode_to_vec();
-            *checksum = crc32c::crc32c_append(*checksum, &data);
+            *checksum = setstone_types::crc::crc32c_append(*checksum, &data);
             records.push(Record { kind: ENTRY, checksum: *checksum, data: data.into() });
         }
         let frame = |record: &Record| {
