@@ -31,6 +31,8 @@ pub struct HashPlan {
     compacted: i64,
     through: i64,
     cursor: Revision,
+    /// Number of records that the next step fetches first.
+    batch: usize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,7 +71,13 @@ impl State {
         let known = self.compaction_hashes.at(revision);
         if let (Some(known), HashForm::Etcd) = (known, form) {
             let KvHash { hash, compact_revision: compacted, hash_revision: through } = known;
-            return Ok(HashPlan { sum: Sum::Known(hash), compacted, through, cursor: Revision::default() });
+            return Ok(HashPlan {
+                sum: Sum::Known(hash),
+                compacted,
+                through,
+                cursor: Revision::default(),
+                batch: 1,
+            });
         }
         let through = match revision {
             asked if asked > self.revision => return Err(Refusal::FutureRevision),
@@ -83,7 +91,7 @@ impl State {
             HashForm::Etcd => Sum::Etcd(EtcdSum::new(self.compacted, through)),
             HashForm::Members => Sum::Members(0),
         };
-        Ok(HashPlan { sum, compacted: self.compacted, through, cursor: Revision::default() })
+        Ok(HashPlan { sum, compacted: self.compacted, through, cursor: Revision::default(), batch: 1 })
     }
 
     /// Reads up to `records` more records, and stops after the one that fills [`Threshold::StepBytes`]. Returns `true`
@@ -105,15 +113,18 @@ impl State {
             return Err(Refusal::Compacted);
         }
         let history = self.area.of(history);
-        let (mut left, mut batch, mut bytes) = (records.max(1), 1, 0);
-        while left > 0 {
+        let (most, mut hashed, mut bytes) = (records.max(1), 0, 0);
+        while hashed < most {
+            // The batches grow, and a step begins with as many records as the last one took. So few are fetched in vain.
+            let batch = if hashed == 0 { plan.batch } else { hashed }.min(most - hashed);
             let found = record_reader::next_records(&history, plan.cursor, plan.through, batch)?;
             for (base, value) in &found {
                 for stored in record_reader::stored_entries(&history, *base, value)? {
                     bytes += stored.entry.key.len() + stored.value_length();
                     self.add_to_hash(plan, &stored);
                 }
-                plan.cursor = record_reader::after(*base);
+                hashed += 1;
+                (plan.cursor, plan.batch) = (record_reader::after(*base), hashed);
                 if Threshold::StepBytes.is_reached_by(bytes) {
                     return Ok(false);
                 }
@@ -121,9 +132,6 @@ impl State {
             if found.len() < batch {
                 return Ok(true);
             }
-            // The batches grow, so a step fetches at most twice the records that it hashes.
-            left -= batch;
-            batch = left.min(2 * batch);
         }
         Ok(false)
     }
