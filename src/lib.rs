@@ -31,6 +31,12 @@
 //! The feature `cli` (default) adds the command line, `clouds` (default) backups in object stores, and `playground` (default) a
 //! StatefulSet on one machine. Without default features the library needs neither `protoc` nor compiler flags. The package
 //! `setstone-client` has the remote client alone, and needs half the crates. This library exports its types at the same paths.
+//!
+//! The library compiles for macOS, but has not run there. After a kill, a member then verifies its whole state, and a
+//! snapshot that it receives takes its full space until it is installed. The memory budget defaults to 1 GiB, most
+//! `process_*` and `os_fd_*` metrics are missing, and an HTTP/1 client that stops reading stays connected. Peers
+//! resolve only through `/etc/hosts` and the primary name servers. Members on one machine need different ports, because
+//! 127.0.0.1 is the only loopback address.
 
 // Tests set up the world that they test in.
 #![cfg_attr(test, allow(clippy::disallowed_methods))]

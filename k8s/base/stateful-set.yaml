@@ -105,6 +105,7 @@ spec:
             httpGet:
               path: /readyz
               port: admin
+            # A slower probe delays each step of an ordered start, a rollout and a drain.
             periodSeconds: 1
             timeoutSeconds: 2
             failureThreshold: 2

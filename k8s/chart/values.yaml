@@ -52,6 +52,7 @@ updateStrategy: {}
 # If clients list the pods' names instead of the Service, use Parallel and 30, so that their DNS keeps up with a rollout.
 # With Parallel, Kubernetes before 1.34 ignores it in a rollout, and 1.37 replaces at once all pods that have been ready
 # for less time when a rollout begins.
+# See updateStatefulSet and updateStatefulSetAfterInvariantEstablished in Kubernetes' stateful_set_control.go.
 minReadySeconds: 0
 terminationGracePeriodSeconds: 30
 
@@ -113,6 +114,7 @@ backup:
   keepMonthly: null
   # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). To change the keys,
   # put them into a Secret with another name, which starts a rollout.
+  # The chart puts age+ before `to`. An image that cannot encrypt refuses that, so upgrade the image first.
   keySecret: ""
   # "zstd" compresses plain full backups. The default is "off". Encrypted ones are always compressed.
   compression: ""
@@ -140,6 +142,7 @@ extraEnvVarsCM: ""
 extraEnvVarsSecret: ""
 # By default, all pods read one ConfigMap with the StatefulSet's name, which you may patch. false gives each revision of
 # the pods its own, with a digest in its name: see "Settings" in k8s/README.md.
+# If --cleanup-on-fail has deleted the fallback ConfigMap, a pod that restarts during a rollback exits: delete it.
 sharedConfigMap: null
 
 auth:
@@ -184,6 +187,7 @@ auth:
 
 # Prefix limits, which the Job of auth.users sets. For example [{prefix: /pay/, bytes: 500Mi, keys: 100000, name: pay}].
 # The name labels the metric and the alert. After an upgrade from 0.8.0, the Job sets it only when levelDelay has passed.
+# It applies all else first, and gives up after five hours.
 limits: []
 
 # Without auth.rbac or auth.client.enableAuthentication, the NetworkPolicy admits clients only from the release's

@@ -2,6 +2,11 @@
 //!
 //! * `subject`: what a call is about, without its values and passwords. Pure
 //! * `sink`: the queue of lines, and the thread that writes them
+//!
+//! A call that is malformed, or lacks the role `root` that it needs, is refused without being read. So its line has no
+//! keys or names.
+//!
+//! The log omits those calls of a standby's copier that only read the role, or carry no keys, users or limits.
 
 mod sink;
 mod subject;

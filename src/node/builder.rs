@@ -139,6 +139,9 @@ impl Builder {
     /// Runs the member on the runtime that calls [`Builder::start`]. A call then needs no change of threads. But if
     /// the program blocks that runtime for a second, the other members take this one for dead; and the program's log
     /// gets all that openraft logs.
+    ///
+    /// Tests with tokio's paused time need this, and tokio's feature `test-util`, which `full` does not include. That
+    /// time does not apply to the member's own threads, so the test's timeouts would expire before the member answers.
     pub fn on_caller_runtime(mut self) -> Self {
         self.workers = None;
         self

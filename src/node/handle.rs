@@ -56,11 +56,18 @@ impl Node {
 
     /// Returns the store for use in the same process. Cheap to clone, and usable as long as the node runs, also
     /// across restarts of the member.
+    ///
+    /// Before the first quorum, watches, `Leadership::observe`, single tasks, a queue's `claim` and a view's `changed`
+    /// wait without a time limit. A view's reads and `mirror` report a retryable error, and keep trying. All other
+    /// calls fail with a retryable error. A remote client differs in one way: a new watch fails if no member accepts a
+    /// connection within its timeout.
     pub fn client(&self) -> Embedded {
         self.client.clone()
     }
 
     /// Returns readiness, metrics and the page of pods as a service for the program's own HTTP server.
+    ///
+    /// It has no authentication, but it shows no keys and changes nothing.
     pub fn admin_service(&self) -> AdminService {
         AdminService::new(&self.life, self.executor.clone())
     }

@@ -1,5 +1,8 @@
 //! A member without a key beside encrypted backups (docs/design/encryption.md). It uploads nothing, says so in its status,
 //! and leaves the lead to a member with a key.
+//!
+//! A new leader whose keys do not decrypt the newest uploads makes a full backup. With `--backup-changes` it first
+//! tries for 30 seconds, and the changes then have a gap.
 
 use tokio::time::sleep;
 

@@ -10,6 +10,9 @@
 //! * `leader`: drives the state machine: it begins a timeline, and carries out the actions
 //! * `changes`: reads the changes from the history, and uploads them
 //! * `inspection`: finds out what a restore would give
+//!
+//! While the folder fails, a member tries again after 15 to 45 seconds, once its request has timed out. A problem shows
+//! the latest cause, at most 30 seconds and one attempt late.
 
 mod changes;
 mod full_backups;

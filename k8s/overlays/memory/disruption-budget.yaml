@@ -5,4 +5,5 @@ kind: PodDisruptionBudget
 metadata:
   name: setstone
 spec:
+  # An evicted pod loses its data, so a drain may evict one that is not ready only while the others are ready.
   unhealthyPodEvictionPolicy: IfHealthyBudget

@@ -2,6 +2,10 @@
 //!
 //! Streams of renewals are accepted again as soon as the link works, so a client with one endpoint keeps its
 //! lease.
+//!
+//! A client with all endpoints repeats a refused call only once. So calls still fail if two members are cut off, with
+//! values above 256 KiB in Go, or with `round_robin` in the C core of gRPC. A client that sends before it has the
+//! server's HTTP/2 settings, such as tonic or a proxy, is refused at once, and must choose another member itself.
 
 use http::{Request, Response};
 

@@ -3,6 +3,10 @@
 //!
 //! Only a browser gets a page: a GET that names `text/html` in `Accept`. All other requests get the answer that
 //! they got before there were pages, which is etcd's.
+//!
+//! After a token has expired, the keys page hides everything at its next call. The open key and the edit return only if
+//! the same user logs in again. Without authentication, the page polls what no watch reports: the time left of a lease,
+//! compactions, and the usage of up to 10,000 keys.
 
 use std::sync::LazyLock;
 

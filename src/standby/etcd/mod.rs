@@ -7,6 +7,10 @@
 //! | `block` | the alarm that makes the etcd refuse writes, for one cut-over at a time |
 //! | `renewals` | the clients that still renew leases at the etcd |
 //! | `preflight`, `cut_over` | trying what a cut-over needs; its steps, and what a failure leaves behind |
+//!
+//! The move loads a new snapshot if the etcd has compacted revisions that the cluster needs, users have changed, one
+//! revision exceeds 64 MiB, or the hashes differ although the keys agree. Several instances of the command may run at
+//! once.
 
 mod batch;
 mod block;

@@ -45,6 +45,9 @@ pub(crate) fn check_promoted(ours: &RoleState) -> Result<(), Error> {
 /// Returns whether a recorded failover of the other cluster has replaced this primary. `ours` must have been read first.
 ///
 /// Only one of two promotions has the higher revision, so two copiers never close both clusters.
+///
+/// The failover must have replaced this cluster or one from which it was recovered or seeded, or have promoted a
+/// standby that had never loaded a source.
 pub(crate) fn is_replaced(ours: &RoleState, theirs: &RoleState) -> bool {
     let Some(failover) = theirs.promotion.filter(|it| it.failover && theirs.is_writable()) else {
         return false;

@@ -2,6 +2,8 @@
 //!
 //! The metadata service of a machine gives credentials to every process that asks, so it is asked only if a variable
 //! names it.
+//!
+//! A switch such as `AWS_SKIP_SIGNATURE` takes `true`, `1`, `on`, `yes`, `y` or their opposites, in any case.
 
 use std::sync::Arc;
 

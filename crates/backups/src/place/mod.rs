@@ -15,6 +15,10 @@
 //! * `sse`: keys of S3's own encryption that have no effect
 //! * `cloud`, `web`: object stores and web servers, with the feature `clouds`
 //! * `bucket`, `cloud_settings`, `cloud_http`: the client of an object store, its variables, and its connections
+//!
+//! A request fails after a minute, plus a second for each 16 KiB that it uploads. One that gets 408, 429 or 5xx is
+//! retried, and a part that still fails is sent up to two more times. A download fails after five attempts without
+//! progress, or if the object was replaced.
 
 #[cfg(feature = "clouds")]
 mod bucket;

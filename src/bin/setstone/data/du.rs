@@ -1,4 +1,6 @@
 //! `setstone du`: what fills the store.
+//!
+//! The result is not of one revision: under load, each key is counted as it is when the command reaches it.
 
 use std::io::Write;
 

@@ -1,4 +1,7 @@
 //! `setstone export`: prints keys as JSON lines, which `setstone import` reads.
+//!
+//! It holds one page in memory. With etcd, the size of a page is estimated from the previous one, so a page can be
+//! large if large values follow many small ones.
 
 use std::io::{IsTerminal as _, Write};
 

@@ -3,6 +3,10 @@
 //!
 //! It finds them by descent. A process group would miss what `timeout` or a shell with job control starts, and would
 //! take the terminal from either the command or the rest of its pipeline.
+//!
+//! After SIGTERM, the first process may take as long as it needs, and the others get SIGKILL 10 seconds after it ends.
+//! If a signal from elsewhere kills the first one, the others get SIGTERM after a second, except daemons with a session
+//! of their own.
 
 use std::io::{self, Write as _};
 use std::path::Path;

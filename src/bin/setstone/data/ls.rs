@@ -1,4 +1,8 @@
 //! `setstone ls`: lists one level of keys.
+//!
+//! It fetches no values, skips the content of large folders, and makes at most one call per entry, plus one. Among
+//! small folders it reads pages of up to 4,096 keys, because etcd counts all remaining keys of the prefix for each
+//! call.
 
 use std::io::Write;
 

@@ -66,6 +66,12 @@ const QUEUE_DRAIN: Duration = Duration::from_secs(2);
 ///
 /// Keep the queue and clone it for each task: clones share their leases, their reads and their watch. The keys are below
 /// `.setstone/queues/NAME/` in the given store. Competing claims need the default of `max-txn-ops` (128), or more.
+///
+/// A push must leave a margin below the quota, which grows with the backlog to an eighth of it. Without
+/// `compact-near-quota`, it also leaves about 1 KB for each job. A push inside [`Job::complete`] needs only a quarter
+/// of the margin, so workers can move a backlog to its next stage. A large store can refuse pushes for some seconds
+/// while it measures its size without history. Below a prefix limit, the queue keeps four small reserve keys, which
+/// workers delete when they need the space. Six small keys stay when the queue is empty.
 pub struct Queue<T> {
     claimer: Claimer,
     kind: PhantomData<fn(T) -> T>,

@@ -2,6 +2,9 @@
 //!
 //! webpki's own check is not used. It asks only the first list with the issuer's name, and fails if another key has
 //! signed that list.
+//!
+//! Two authorities with the same name and different keys each have their own lists. If no list was signed with an
+//! authority's key, all lists with its name apply to it.
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::SubjectPublicKeyInfoDer;

@@ -9,6 +9,9 @@
 //!   authority has signed it directly. `openssl x509 -req` and `openssl req -x509` make the first two.
 //!
 //! In each way, neither the certificate nor an authority above it may be revoked. That includes trusted ones.
+//!
+//! A trusted certificate may sign if it has `CA:TRUE` or version 1, and has no key usage or one with `keyCertSign`.
+//! Version 1 has no host names, so only clients can use it.
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};

@@ -3,6 +3,10 @@
 //! etcd's database becomes the seed of a new cluster, so the start table decides whether it is used. A note beside etcd's files
 //! records that they were checked, and later that they are outdated. It lies in `member`, so it goes when the next restore
 //! replaces that directory, and stays when the member's own files are lost, or etcd's are set aside.
+//!
+//! A member that has lost its files, but finds the marker, the note or `outdated-etcd`, joins its peers and never
+//! bootstraps a cluster. It exits with 12 if it has no peers, or if a snapshot was restored to `member` again beside
+//! its own files.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
