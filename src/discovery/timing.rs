@@ -3,6 +3,9 @@
 //! All clients of a name server share its cache, which keeps wrong answers as long as right ones. A query
 //! that comes too early therefore hides a new pod from every peer. So this module allows a query only when
 //! the answer is likely to be right and to stay right (docs/design/dns.md). The numbers are in `limits`.
+//!
+//! An address at which another pod has answered is not dialled again until it is learned anew. An absent peer's name is
+//! resolved at most every 15 s.
 
 use std::mem::discriminant;
 use std::net::{IpAddr, SocketAddr};

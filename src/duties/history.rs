@@ -4,6 +4,9 @@
 //! A history that is above the bound already, as after an upgrade, may grow by a quarter of it before writes
 //! wait. A copier reports what its standby has applied, not what it has read, because its backlog ends with
 //! it. Opening a feed counts as a report.
+//!
+//! A compaction frees at least a quarter of the bound. Only the member that uploads changes knows how far it is, so the
+//! others leave the bound to it. The bound needs level 6.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

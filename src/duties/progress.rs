@@ -2,6 +2,9 @@
 //!
 //! Periods count the time for which the member has run, by the monotonic clock. Whatever is lost or unknown makes a duty
 //! late, and never early.
+//!
+//! The file `timers` has the past revisions for periodic compaction, which a restore or a recovery discards, and the
+//! last runs of compaction by revision and of `--corrupt-check-time`. The scrub keeps its position in the file `scrub`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! The `StatefulSet` that a pod belongs to, as the Kubernetes API reports it: the set itself, its pods, and the
 //! traces of earlier ones.
+//!
+//! A rollout is complete when `status.currentRevision` equals `status.updateRevision`, which Kubernetes sets only when
+//! all pods are updated and ready. With `OnDelete` or a partition, it always counts as complete.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -2,6 +2,9 @@
 //!
 //! Before a removal, the leader asks no silent member to drain, but a new leader gives it one timeout to
 //! answer.
+//!
+//! The leader then checks the other members again and proposes the removal, even if the caller has given up. The member
+//! votes until it is removed. If that has not happened after 20 s, it restarts and serves again.
 
 use std::sync::Arc;
 use std::time::Duration;

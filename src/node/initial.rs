@@ -4,6 +4,8 @@
 //! The identity on a disk takes precedence over the flags. A blank disk takes its place from the initial
 //! cluster. If it joins an existing cluster, it asks the leader which member was added at its peer URL. A
 //! disk that has not joined yet or is lost asks too, because its member may have been removed meanwhile.
+//!
+//! An initial member's ordinal is its position in the sorted `--initial-cluster`.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,8 @@
 //! Whose volume a data directory is, also if its identity file is damaged or missing (docs/design/identity.md).
+//!
+//! `identity.spare` is written before `identity` whenever its facts change, and at a start that finds it missing or
+//! damaged. A member with a damaged identity refuses to start if that file is unusable too, or if it has no peer to
+//! rejoin.
 
 use crate::config::{Cluster, Config};
 use crate::error::Error;

@@ -1,5 +1,8 @@
 //! The task that learns where the members run, which of them are well (docs/design/scale.md), and which reach
 //! each other (docs/design/links.md).
+//!
+//! Nodes and zones come from the API server's list of pods, or else from each member's status (`--zone`). They are
+//! neither stored nor replicated.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

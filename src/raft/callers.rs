@@ -1,4 +1,18 @@
 //! The callers of a member, and which of them wait for a sick disk or a broken link (`docs/design/isolation.md`).
+//!
+//! | Call at a sick disk | Before the client is dismissed | After |
+//! |---|---|---|
+//! | a lease renewal | the leader answers it | its stream ends |
+//! | a write that another leader has committed | succeeds when applied here, or at the timeout | succeeds at once |
+//! | such a lease grant | succeeds once the disk counts as sick, because the lease already ages | the same |
+//! | a write proposed here, or whose answer is lost or large | waits; its outcome may be unknown | the same |
+//! | a call that needs a read index | waits | fails with `Unavailable` |
+//! | a read-only transaction | waits | goes through the leader's log, because etcd's Go client retries none |
+//! | a call with a simple token newer than the hang | waits | fails, so the client authenticates elsewhere |
+//! | a waiting lock or campaign | waits | fails, and its key is deleted |
+//!
+//! Reads and writes wait at most for the request timeout; a physical compaction or a defragmentation waits for the
+//! disk.
 
 use crate::dismissal::{Dismissal, Faults};
 

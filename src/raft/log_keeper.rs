@@ -1,4 +1,12 @@
 //! [`LogKeeper`]: when a member makes a snapshot, and how far it cuts its log.
+//!
+//! A leader gives up the entries that a peer lacks if the peer holds no snapshot and is silent for 4.8 s plus a second
+//! for each 16 MiB of the snapshot, or takes no entry for as long as an idle hold lasts. It also does so if the log
+//! takes the room for a copy of the store, less than twice the minimum free space is left, or a restore waits for
+//! space.
+//!
+//! A new snapshot reads every page only in a store of up to 64 MiB, or to replace a damaged one. If its sync fails, the
+//! state is not trusted again.
 
 use std::sync::Arc;
 use std::time::Duration;

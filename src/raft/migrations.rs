@@ -3,6 +3,10 @@
 //!
 //! Releases up to 0.4.0 could skip the deletion of a range, so a member that applies their entries again may get another
 //! store. `log_keeper` cuts these writes off the log. Until it has, no peer gets a state that they would continue.
+//!
+//! Each start searches the log anew, so a crash only postpones the cut. Below level 5, an older leader may still add
+//! such writes, so only `setstone recover` takes a snapshot for this purpose. Versions before 0.8.0 convert the
+//! conditions in a later entry; a store that has stopped between the two counts as below the floor.
 
 use std::io;
 use std::ops::Range;

@@ -3,6 +3,9 @@
 //! Giving space back first takes some. A page that keeps a record is written anew, a file is removed only when its last
 //! page has moved, and the snapshot keeps old files and the log until another one replaces it. So a member owns the space
 //! for one round, and a round never ends with less than it began with.
+//!
+//! A member reclaims while its reserve is in use, when it has been short for a second, and when compaction asks. With
+//! little more than the reserve left, compaction stops after it has spent a log segment or a third of the space.
 
 use std::sync::Arc;
 use std::time::Duration;

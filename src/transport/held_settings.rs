@@ -2,6 +2,9 @@
 //! (`docs/design/connections.md`). gRPC's libraries use a connection only after them.
 //!
 //! A connection that waits for them counts toward the limits of its port and its address.
+//!
+//! A client may have no other member after recent serializable reads, in `setstone etcd`, and before balancers avoid
+//! this one.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,9 @@
 //! The driver of a leader's [`Uploader`]. It begins a timeline, runs `changes` and `inspection`, and carries out the actions.
 //!
 //! A leader that is elected again while it stops keeps its timeline.
+//!
+//! A former leader keeps uploading until its successor has begun a timeline. A stopping member waits up to 5 s for
+//! that, or for its own last upload.
 
 use std::sync::OnceLock;
 use std::sync::atomic::Ordering;

@@ -1,4 +1,8 @@
 //! What the folder of backups must know about the role of the cluster (docs/design/changes.md).
+//!
+//! A seed takes the newest role, whichever moment it restores, so a role that could not be uploaded is lost with the
+//! cluster. A standby that has made a backup becomes the heir of its source's former primary, and of that source's
+//! former standbys that had not halted.
 
 use super::member::Uploading;
 use crate::backups::folder::Catalog;

@@ -2,6 +2,11 @@
 //!
 //! Releases up to 0.4.0 could use up revisions for a range that they did not delete. A store takes no history with a gap
 //! above its compacted revision, so such a backup must count as compacted up to its last gap.
+//!
+//! A lost change leaves a gap too. So a gap counts as damage unless the file has etcd's format, comes from a Setstone
+//! cluster that was compacted before, and passes the checks below. If a store's newest revision has no change, its
+//! backup is saved as compacted at that revision; up to 0.5.0, it ended at its last change. A standby that meets a gap
+//! loads a snapshot.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -6,6 +6,9 @@
 //! A client with all endpoints repeats a refused call only once. So calls still fail if two members are cut off, with
 //! values above 256 KiB in Go, or with `round_robin` in the C core of gRPC. A client that sends before it has the
 //! server's HTTP/2 settings, such as tonic or a proxy, is refused at once, and must choose another member itself.
+//!
+//! A member that hears no leader refuses new watches, because they would be silent. Once balancers avoid it, it also
+//! ends its watches, observers, feeds, and waiting locks and campaigns, whose keys it deletes when it returns.
 
 use http::{Request, Response};
 

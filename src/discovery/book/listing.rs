@@ -1,5 +1,7 @@
 //! Addresses from the API server. It lists the pods behind the headless service, as DNS does, but without a
 //! cache: after all pods were replaced, DNS has their old addresses for half a minute (docs/design/dns.md).
+//!
+//! A pod that seeks a peer lists them every second in its first half minute, and then every 5 s.
 
 use std::net::IpAddr;
 use std::time::Duration;

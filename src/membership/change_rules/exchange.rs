@@ -2,6 +2,8 @@
 //!
 //! An exchange keeps the number of voters and removes no member. It must lower the [`Cost`] of the voters, so
 //! exchanges come to an end.
+//!
+//! The spare must be inside the desired size, and not added by hand as a learner. The old voter keeps its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,9 @@
 //! passes the time.
 //!
 //! The longer wait after an absence starts again only with another absence, not with a short pause.
+//!
+//! A spare that was away for a minute must be back for 1 minute, then 6, then 36, before its lower ordinal earns it a
+//! vote. A shorter `--move-vote-after` shortens all times in proportion, unless it is 0.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! What a cluster survives, from the locations of its voters (docs/design/scale.md). Pure.
+//!
+//! The nodes or zones with the most healthy voters are assumed to fail first. The result is unknown if the location of
+//! a healthy voter is.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,8 @@
 //! Keeps this member's entry in the membership equal to its present name and addresses (docs/design/start.md).
+//!
+//! Until the leader has corrected an entry, members correct the list that they give to clients, so a copy of the
+//! volumes does not lead clients to the original. A copy with the original's peer addresses, as in another Kubernetes
+//! cluster, cannot be recognized. There, an `--advertise-client-url` stays listed until its member has started.
 
 use std::sync::Arc;
 

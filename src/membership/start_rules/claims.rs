@@ -1,6 +1,12 @@
 //! Volume claims that forbid a first bootstrap: the last condition of row 9 (docs/design/start.md). Pure.
 //!
 //! Blank founders prove nothing about the volume of a pod that does not run. It may hold the cluster.
+//!
+//! The pod lists all claims in its namespace, because those that were restored or made by hand have no label, and waits
+//! if that fails. The permission is optional: if the API server has never granted it to this process and refuses it
+//! four times in a row, there count to be no claims. Several pods with `--expected` then bootstrap, and others only at
+//! generation 1. Pods without a service account token, or with another `--size-from`, list no claims. A single pod
+//! without a token always needs `setstone bootstrap`.
 
 use super::evidence::all_are_fresh;
 use crate::env::kubernetes::Claims;

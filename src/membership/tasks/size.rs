@@ -1,5 +1,10 @@
 //! The desired size, kept up to date from its source. A size that cannot be read is unknown, and an unknown
 //! size changes nothing.
+//!
+//! The starter, the leader's plan and the status all use the one value that this task publishes. A pod without a
+//! service account token follows the replicated size. The leader reads the `StatefulSet` every 2 s, and records each
+//! new size in the log. Followers read it within 2 s of such a record, and otherwise every 15 s. So only a leader that
+//! takes over in those 2 s can briefly act on the old size.
 
 use std::sync::Arc;
 use std::time::Duration;

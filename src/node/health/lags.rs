@@ -1,4 +1,6 @@
 //! Which voters answer their leader, but do not catch up (docs/design/links.md). Pure.
+//!
+//! A snapshot transfer that advances postpones the problem, but only new entries end it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -1,5 +1,7 @@
 //! Keeps authentication on when a backup without it is restored: the present user `root` stays, in place of the
 //! backup's. Pure. The restoring member changes the items that it proposes, so members of every level apply them alike.
+//!
+//! The restore gives up if that user or the authentication changes meanwhile.
 
 use crate::mvcc::State;
 use crate::mvcc::auth::{ROOT, User};

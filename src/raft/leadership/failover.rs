@@ -6,6 +6,10 @@
 //! A connection that breaks in its TLS handshake is no evidence, and is dialled once more. If the leader
 //! returns with new entries between the pre-vote and the vote, the election fails, and the next one follows a
 //! timeout.
+//!
+//! The lowest id breaks a tie between logs. The other voters wait 100 ms plus the slack for each one that is ahead of
+//! them or has not answered. Reset connections, or a firewall that rejects a minority, cause no election, although
+//! repeated resets can cause a hand-over.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

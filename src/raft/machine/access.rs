@@ -7,6 +7,9 @@
 //! authenticate again. Entries that are in the log when a member starts create no token either, because it
 //! may have expired long ago. Each member expires a token by its own clock, after some time without use
 //! there.
+//!
+//! A token names the log entry that created it, so after a switchover a member cannot tell the other cluster's token
+//! from a new one of its own. It takes a read index, and refuses the token if it is still unknown.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;

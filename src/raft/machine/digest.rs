@@ -1,4 +1,7 @@
 //! The digest of the content (`docs/design/digest.md`): where it is stored, and its verification.
+//!
+//! A start skips the history that the copy of its key index covers. Only the scrub and backups decompress values; the
+//! other checks use the checksum in the record.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,8 @@
 //! Copies of the key index on disk, in `state/index/`. A start reads the newest one, and then only the history after
 //! it. They have the format of snapshots. Small stores have none.
+//!
+//! A member saves one when it stops, if a start would read 100,000 changes or 64 MiB. While it serves, that history
+//! must also be large compared with the copy.
 
 use std::io::ErrorKind;
 use std::path::Path;

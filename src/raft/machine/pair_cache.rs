@@ -5,6 +5,8 @@
 //!
 //! A pair that no range has read for a while goes. The cache lives in a part of the memory budget that clients leave
 //! free. Beyond its first megabytes it only notes a pair's first read, so a single list takes little memory.
+//!
+//! Ranges of over 10,000 pairs skip the cache, because they would only evict others.
 
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;

@@ -4,6 +4,10 @@
 //! Whatever it cannot repeat, it gets by loading another snapshot: a compacted history, changed users, a transaction
 //! that is larger than a request may be. It takes neither changes nor a snapshot before it has checked that the etcd
 //! continues the history of the cluster.
+//!
+//! Changes of keys come from a watch. Leases, prefix limits, the compacted revision and the auth revision are polled
+//! every 30 s and before the cut-over. After a change of users, the content is first marked as outdated, which stops
+//! all processes from advancing it beyond the new snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

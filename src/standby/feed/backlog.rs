@@ -1,5 +1,7 @@
 //! The portions of a feed that the cluster has not taken yet. The source keeps its history only for seconds, so they wait
 //! here while a snapshot is loaded: in memory, and then in temporary files.
+//!
+//! The limits are 8 MiB in memory, and 8 GiB or a million messages in all.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

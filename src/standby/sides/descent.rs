@@ -1,4 +1,7 @@
 //! Decides whether the source continues the history of the cluster (`docs/design/standby.md`).
+//!
+//! A key that the source last changed up to the cluster's revision must be equal there. One that it created up to that
+//! revision and changed later must have the same create revision there, and a lower version.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};

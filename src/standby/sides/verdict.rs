@@ -1,4 +1,14 @@
 //! Whether a cluster may follow a source, or take its place, by the roles of both. Pure.
+//!
+//! | Command | Primary | Standby | Halted | Demoted |
+//! |---|---|---|---|---|
+//! | `follow` | watches the standby | follows | waits | follows its open successor; waits after `demote` |
+//! | `promote` | repeats its result, if the source is still demoted | swaps the roles | refused | catches up, and swaps |
+//! | `promote --force`, without a source | repeats it, or makes a drill a failover | opens | opens | opens |
+//! | `demote` | demotes it | refused | refused | repeats its result |
+//! | `reload` | refused; `migrate --overwrite` accepts an empty one | loads | loads | loads |
+//! | `migrate --abort` | refused | opens | opens | refused |
+//! | as a source, it feeds | any standby, except in a drill | any | any | only its successor |
 
 use super::descent::{Break, judge_revisions};
 use crate::error::Error;

@@ -1,4 +1,7 @@
 //! Downloads the uploads that lead to a state.
+//!
+//! The verified changes go to a compressed temporary file. If they outgrow a quarter of the free space, they are
+//! downloaded again, and only the last change of each key is kept.
 
 use std::sync::Arc;
 

@@ -1,5 +1,8 @@
 //! Whether a folder is encrypted, for a member that may list it but cannot read its newest backup
 //! (docs/design/encryption.md). Pure.
+//!
+//! Without a note, as before 0.9.0, a backup counts as encrypted unless it has the size of a plain one, which is 32
+//! above a multiple of 512. So a compressed one counts too.
 
 use super::catalog::Catalog;
 use super::notes::{FormNote, Note};

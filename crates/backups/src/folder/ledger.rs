@@ -1,4 +1,7 @@
 //! Finds the changes of leases, users and limits, which the history does not have. Pure.
+//!
+//! A lease that was granted and ended between two looks has an unknown TTL. If a restored key needs it, it gets one
+//! second.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,13 @@
 //! The timelines of a cluster form a tree. A history is chosen only if it contains the last change of all others.
 //!
 //! A timeline has all changes of its leader's term, also those before the entry that begins it.
+//!
+//! Only changes of keys count. Between histories with the same keys, the heir wins, and then the newer users. A backup
+//! without its label is used only if no other is left.
+//!
+//! Uploads from below level 4 have no timeline records or labels, and count as timeline 0. Their chains are ordered by
+//! time and their parts by term, so a copy cannot be told from the original, and a time inside an outage gives the
+//! state before it.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

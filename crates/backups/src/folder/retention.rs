@@ -2,6 +2,9 @@
 //!
 //! A backup needs the pieces from its revision on. In an idle cluster old pieces end at that revision too,
 //! but it does not need those of a leader whose successor had begun to upload before the backup.
+//!
+//! A long-term backup keeps parts only if no key has changed between it and the oldest part that stays. A restore would
+//! continue it by that part, and miss the leases and users between them.
 
 use std::time::Duration;
 

@@ -3,6 +3,11 @@
 //! [`Times`] cuts the pieces of a history into [`Run`]s, each dated by one clock. `windows` tells for each run and each
 //! full backup which of its times can be trusted. A time selects a piece of the run whose window covers it, and otherwise
 //! a backup alone.
+//!
+//! Changes have an unknown time if the leader's process was new, it had paused for over 3 s, or its clock had jumped by
+//! over 2 s. If the last piece of such changes is missing, `snapshot list` may show their time although a restore to it
+//! fails. A state of unknown duration, such as a cluster's last one, is selected for 5 s, or until the next backup if
+//! that has the same revision.
 
 use std::collections::BTreeMap;
 

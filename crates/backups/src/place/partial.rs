@@ -7,6 +7,9 @@
 //! | `NAME.setstone-RANDOM.part` | a small file that is written at once |
 //!
 //! The lock has a file of its own, because on SMB a locked file cannot be written through another descriptor.
+//!
+//! A member removes the incomplete files of the backup that it writes, and of its own earlier automatic backups.
+//! Setstone's other ones go once they are unlocked and have not changed for an hour. Files of other programs stay.
 
 use std::io;
 use std::path::{Path, PathBuf};
