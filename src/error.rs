@@ -1,4 +1,7 @@
 //! The error types, and the texts in them.
+//!
+//! `serve` chooses its exit code by the variant of `StartError`, never by its text. `Node` and `Builder` convert that
+//! into the public `Error`.
 
 pub use setstone_client::error::{Error, ErrorKind};
 pub use setstone_client::internal::{Reason, shortened, urls_without_passwords, without_passwords};

@@ -1,4 +1,4 @@
-# Publishes a release when a version tag is pushed. "Releasing" in CONTRIBUTING.md lists the repository's settings.
+# Publishes a release when a version tag is pushed. packages/README.md lists the repository's settings.
 # Nothing is published until all checks have passed. Each part is a job, so that a failed one can be run again alone.
 name: Release
 

@@ -1,4 +1,7 @@
 //! Plans in which a fault on a minority lasts. Meanwhile the other members must serve, and keep a renewed lease.
+//!
+//! Each of them completes a write within four election timeouts plus half a request timeout. A power loss, a partition
+//! or a stuck disk causes no unknown outcome.
 
 use std::time::Duration;
 

@@ -1,4 +1,15 @@
 //! Everything that is decided before a run begins. A seed draws it, or a scenario states it. Pure.
+//!
+//! | Seeds | Theme |
+//! |---|---|
+//! | 0, 4, … | the cluster starts from a backup |
+//! | 1, 5, … | a client restores a backup repeatedly under load |
+//! | 2, 6, … | the cluster follows another store, and then becomes writable |
+//! | 3, 7, … | bits flip in one member's pages and linked snapshots |
+//! | 3, 11, … | without automatic maintenance: backups to an unreliable object store, and a total loss |
+//! | 7, 15, … | one fault lasts 25 seconds on a minority, mostly the leader |
+//! | 31, 63, … | in its place, pods in drawn zones die until a bare majority of the voters is left |
+//! | 55, 119, … | in its place, a follower gets a snapshot over connections that break |
 
 use std::time::Duration;
 

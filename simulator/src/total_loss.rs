@@ -3,6 +3,8 @@
 //! Once the store works again, the uploads must catch up, and no member may report a failure. Then all volumes are lost,
 //! and the pods start with the folder as their seed. They must have what `docs/backup.md` promises, above every revision
 //! that a client has seen.
+//!
+//! The uploads have 40 seconds after the object store's last fault, or 85 with the default interval.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

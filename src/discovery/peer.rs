@@ -1,4 +1,7 @@
 //! The pods that can exist, by name, and the pods that the sender of a request may speak for.
+//!
+//! Every message between members is checked against its connection's `Speaker`, so that pod 1 cannot use its valid
+//! certificate to act as pod 2. An outgoing connection requires the server's certificate to name the intended pod.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;

@@ -1,7 +1,7 @@
 //! Compacts old history before the indexes outgrow this member's memory, with `--compact-near-quota`
 //! (docs/design/quota.md). A short-lived key takes more memory than quota.
 //!
-//! Above 31/32 of the limit, writes that grow the store wait for the compaction.
+//! Above 31/32 of the limit of the indexes, writes that grow the store wait for the compaction.
 
 use tokio::time::{Instant, sleep, timeout};
 

@@ -1,4 +1,7 @@
 //! Where the calls of an embedded client run.
+//!
+//! Each call moves to the member's threads. So a program that blocks its own runtime cannot block the member: it holds
+//! none of the member's locks or turns.
 
 use futures::StreamExt as _;
 use futures::stream::BoxStream;

@@ -2,8 +2,8 @@
 //!
 //! A setting never gives up data, because it may have been forgotten. Only `setstone bootstrap` does, once.
 //!
-//! Its request ends with the first leader or with the volume. It does not overrule a folder that is also the seed and
-//! cannot be listed, or a slow listing for which a seed still waits.
+//! That command's request ends with the first leader or with the volume. It does not overrule a folder that is also the
+//! seed and cannot be listed, or a slow listing for which a seed still waits.
 
 use crate::backups::folder::names::time;
 use crate::backups::folder::{Catalog, Wanted};

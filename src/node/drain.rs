@@ -3,8 +3,8 @@
 //! Before a removal, the leader asks no silent member to drain, but a new leader gives it one timeout to
 //! answer.
 //!
-//! The leader then checks the other members again and proposes the removal, even if the caller has given up. The member
-//! votes until it is removed. If that has not happened after 20 s, it restarts and serves again.
+//! After the drain, the leader checks the other members again and proposes the removal, even if the caller has given
+//! up. The member votes until it is removed. If that has not happened after 20 s, it restarts and serves again.
 
 use std::sync::Arc;
 use std::time::Duration;

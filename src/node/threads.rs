@@ -1,4 +1,6 @@
 //! The threads that run an embedded member, and those that close it when its [`Node`](super::Node) is dropped.
+//!
+//! One thread applies all writes, so that the key index lies in one arena of the program's allocator.
 
 use std::sync::{Arc, LazyLock, mpsc};
 use std::time::Duration;

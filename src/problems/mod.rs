@@ -1,4 +1,6 @@
 //! The list of problems, derived from the status. Pure. `codes` has their kinds.
+//!
+//! When the lists of several members are merged, the problems of the whole cluster come from the most up to date one.
 
 mod alarms;
 #[cfg(test)]

@@ -6,8 +6,8 @@
 //! A pass stops pausing from three quarters of the quota, or when the volume has no room for a restore. A
 //! client's defragmentation ends the pauses too, and waits up to 2 s for the pass.
 //!
-//! From about 400 writes a second, it gets about an eighth of the time. A repair or the next compaction also ends the
-//! pauses.
+//! From about 400 writes a second, a pass gets about an eighth of the time. A repair or the next compaction also ends
+//! the pauses.
 
 use std::time::Duration;
 

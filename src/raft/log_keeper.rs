@@ -5,8 +5,8 @@
 //! takes the room for a copy of the store, less than twice the minimum free space is left, or a restore waits for
 //! space.
 //!
-//! A new snapshot reads every page only in a store of up to 64 MiB, or to replace a damaged one. If its sync fails, the
-//! state is not trusted again.
+//! A new snapshot verifies all pages, and not only the new ones, in a store of up to 64 MiB, or to replace a damaged
+//! one. If its sync fails, the state is not trusted again.
 
 use std::sync::Arc;
 use std::time::Duration;

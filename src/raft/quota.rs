@@ -1,5 +1,8 @@
 //! [`QuotaKeeper`]: the check of the quota and the alarms before a write is proposed. With
 //! `--compact-near-quota`, a write that does not fit waits for `duties::quota` instead.
+//!
+//! A member takes a read index before it refuses a write because of an alarm, so a disarmed alarm refuses nothing. This
+//! part only answers that the store is full, and `Writes` raises the alarm, which avoids a circle between them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The copier: follows without an end, through every change of the roles (`docs/design/standby.md`).
 //!
-//! It records in its own cluster why it copies nothing. An error never ends an earlier report, because a second primary
-//! may only have changed its password.
+//! A copier records in its own cluster why it copies nothing. An error never ends an earlier report, because a second
+//! primary may only have changed its password.
 
 use std::convert::Infallible;
 use std::future::pending;

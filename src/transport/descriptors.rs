@@ -4,8 +4,9 @@
 //! get only what storage can spare. The peer port and the admin port have fixed shares. Clients get the rest,
 //! which shrinks while the store grows; the newest client connections are then closed.
 //!
-//! Connections from peers get an eighth, at most 4,096, and those to peers half as many. The admin port gets a
-//! sixteenth, at most 256. Storage gets 128 plus twice the open files, and clients at least a thirty-second.
+//! Connections from peers get an eighth, at most 4,096, and one address half of that. Connections to peers get half as
+//! many. The admin port gets a sixteenth, at most 256. Storage gets 128 plus twice the open files, and clients at least
+//! a thirty-second.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -3,8 +3,8 @@
 //!
 //! A connection that waits for them counts toward the limits of its port and its address.
 //!
-//! A client may have no other member after recent serializable reads, in `setstone etcd`, and before balancers avoid
-//! this one.
+//! A member that is cut off sends them after a short wait if the client may have no other member: after recent
+//! serializable reads, in `setstone etcd`, and before balancers avoid this member.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,6 @@
 //! The keys page in a real browser. The scenarios are in `tests/clients/browser/keys`.
+//!
+//! `KEYS_BROWSER=/usr/bin/firefox-esr` runs it in Firefox, and `SCREENSHOTS` names a folder for pictures.
 
 use std::time::Duration;
 

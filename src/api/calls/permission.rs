@@ -24,6 +24,8 @@
 //! Checks use the state that this member has applied. Another member may have confirmed more already: a
 //! permission, or that authentication is disabled. So before a member refuses a caller, it catches up and
 //! checks once more. etcd refuses at once, and its clients must try again.
+//!
+//! Commands that members issue themselves carry a special identity, which no token can claim.
 
 use std::borrow::Cow;
 use std::sync::Arc;

@@ -7,6 +7,9 @@
 //! After a token has expired, the keys page hides everything at its next call. The open key and the edit return only if
 //! the same user logs in again. Without authentication, the page polls what no watch reports: the time left of a lease,
 //! compactions, and the usage of up to 10,000 keys.
+//!
+//! The keys page is drawn from one model (`keys/model.js`), which one connection to the JSON gateway keeps current
+//! (`keys/live.js`). The pods page requests `/pods`, which asks the pods on the peer port, and so needs no leader.
 
 use std::sync::LazyLock;
 

@@ -3,7 +3,7 @@
 //! The successor's own setting prefers it, and such a leader stays. So no settings make leadership go round.
 //!
 //! The leader's own zone and the size must be known, the membership committed, and the successor fit for an exchange.
-//! If it refuses, any other voter takes over.
+//! If the successor refuses, any other voter takes over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

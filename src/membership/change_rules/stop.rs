@@ -19,7 +19,7 @@ pub enum Verdict {
     Retire,
 }
 
-/// Applies the stop table of docs/design/stop.md to what the API server reports about the `StatefulSet`.
+/// Applies the rule of docs/design/stop.md to what the API server reports about the `StatefulSet`.
 pub fn verdict(seen: &Seen, ordinal: Ordinal) -> Verdict {
     match *seen {
         Seen::Unknown(_) => Verdict::Restart,

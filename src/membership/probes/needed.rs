@@ -3,9 +3,10 @@
 //! Readiness also lets a rollout replace the next pod. So a pod that does not serve is ready only if Kubernetes has something
 //! else to do first.
 //!
-//! With `OrderedReady`, that is so if a higher requested pod does not exist, or a pod that is not requested still
-//! answers. It is assumed if the set does not request this pod, has size 0, or is unreadable: reads have failed for 30
-//! s, or for the first 10 s of a start. Each peer first gets 2 s to answer, because it may know a leader.
+//! With `OrderedReady`, Kubernetes waits for this pod if a higher requested pod does not exist, or a pod that is not
+//! requested still answers. The pod also assumes that if the set does not request this pod, has size 0, or is
+//! unreadable: reads have failed for 30 s, or for the first 10 s of a start. Each peer first gets 2 s to answer,
+//! because it may know a leader.
 
 use tokio::time::Instant;
 

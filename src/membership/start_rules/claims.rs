@@ -4,9 +4,9 @@
 //!
 //! The pod lists all claims in its namespace, because those that were restored or made by hand have no label, and waits
 //! if that fails. The permission is optional: if the API server has never granted it to this process and refuses it
-//! four times in a row, there count to be no claims. Several pods with `--expected` then bootstrap, and others only at
-//! generation 1. Pods without a service account token, or with another `--size-from`, list no claims. A single pod
-//! without a token always needs `setstone bootstrap`.
+//! four times in a row, the pod assumes that there are none. Several pods with `--expected` then bootstrap, and others
+//! only at generation 1. Pods without a service account token, or with another `--size-from`, list no claims. A single
+//! pod without a token always needs `setstone bootstrap`.
 
 use super::evidence::all_are_fresh;
 use crate::env::kubernetes::Claims;

@@ -2,6 +2,8 @@
 //!
 //! It does not rely on openraft. Its core waits in `save_vote` as long as the disk hangs; its metrics then stand still,
 //! and calls to it never return.
+//!
+//! A sick disk is published on a channel, so that `Reads` and `Writes` follow it without depending on this part.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,8 +3,8 @@
 //! A round needs only sled's live items; the rest of its size in the reserve is for a start. A file is
 //! emptied only if a thirty-second of it is dead and no reader holds a snapshot, unless compaction asks.
 //!
-//! A restore yields to other writes: while it runs, and for 10 s after, they are refused only below half of the minimum
-//! free space.
+//! A restore yields to other writes: while it runs, and for 10 s after, these are refused only below half of the
+//! minimum free space.
 
 #[cfg(test)]
 #[path = "plan_tests.rs"]

@@ -1,4 +1,6 @@
 //! Red has a cause: which events explain a problem. Pure.
+//!
+//! A slow or failing bucket explains no critical problem. Keys may differ only while encryption is being turned on.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
 //! Nothing is lost: the writes since the last check, and the contents that they allow. Pure.
+//!
+//! A restore may take the writes since its revision, `recover` those that the survivor lacked, and a total loss those
+//! of the reported lag. A round that has two of these events, or one and a switchover, may lose all of its writes.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;

@@ -1,4 +1,19 @@
 //! Draws the events of a round, and prefers pairs that no life has had. Pure.
+//!
+//! | Event | What happens |
+//! |---|---|
+//! | `Restore` | a wrong delete, and the restore of the whole store |
+//! | `Recover`, `TotalLoss` | all disks but one are lost, or all of them |
+//! | `Switchover` | the standby is promoted |
+//! | `Restart` | a rollout, or all pods are deleted or killed |
+//! | `Scale` | to three or five pods, and back |
+//! | `Secrets` | new certificates and authorities, and a new password for the clients |
+//! | `Upkeep` | etcd's usual maintenance: compact, defragment, disarm, save |
+//! | `FullQuota`, `FullVolume` | a client fills the store; a foreign file fills one volume |
+//! | `LostDisk`, `LostZone` | one pod gets an empty volume; the pods of a zone are suspended |
+//! | `BrokenLink` | a firewall drops the connections of peers into one pod, out of it, or between it and another |
+//! | `BucketOutage`, `LinkOutage` | for 5 to 40 seconds, connections are refused, or get no answer |
+//! | `SlowBucket` | each connection to the bucket uploads 1 kB/s, which is less than the clients write |
 
 use std::fmt;
 

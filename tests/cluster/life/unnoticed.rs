@@ -1,4 +1,7 @@
 //! Applications notice nothing: etcd's Go client, without a retry loop, sees no error in a planned round.
+//!
+//! The client uses the primary, through the Service and with all endpoints. A watch that changes its member during
+//! `Upkeep` may find its revision compacted.
 
 use harness::bystander::{self, Bystander};
 

@@ -3,8 +3,9 @@
 //! All lists of times are in seconds, and in the order of the history with the newest backup first. They are never
 //! sorted by time, and the present time plays no part.
 //!
-//! Of N periods, a backup goes only if its age reaches into the Nth period after its own, and N + 1 later periods have
-//! a backup, because a jump of the clock splits one period in two. If a period between them is empty, N + 2 are needed.
+//! If N days, weeks or months are kept, the last backup of one goes only if its age reaches into the Nth period after
+//! its own, and N + 1 later periods have a backup, because a jump of the clock splits one period in two. If a period
+//! between them is empty, N + 2 are needed.
 
 use std::collections::BTreeSet;
 

@@ -3,7 +3,7 @@
 //! The random number is cluster state: it outlasts a restore and a recovery, and a seeded cluster draws its
 //! own. A member of `setstone etcd` omits the metrics with ids until it has applied that number.
 //!
-//! They equal the node ids, unless `setstone etcd` bootstrapped the cluster at level 5 or above. Such a cluster
+//! Member ids equal the node ids, unless `setstone etcd` bootstrapped the cluster at level 5 or above. Such a cluster
 //! permutes them in requests, responses and metrics. Consensus, the state and the embedded client use only node ids.
 
 use super::NodeId;

@@ -1,8 +1,7 @@
 //! How much of its quota a store uses.
 //!
-//! A `Status` call with the header `setstone-survey` makes the member scan its history. The response header
-//! `setstone-room` has the room that the last such scan found, less the growth since; after a compaction, it is 0 until
-//! the next scan. A work queue admits a push if half of its safety margin still fits into that room.
+//! The room in a member's answer is what its last requested survey found, less the growth since; after a compaction, it
+//! is 0 until the next survey. A work queue admits a push if half of its safety margin still fits into that room.
 
 /// The header in which a member with `--compact-near-quota` answers `Status`: the bytes of live data that it can still take
 /// by compacting its history.
