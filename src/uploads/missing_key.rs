@@ -4,7 +4,7 @@
 //! A new leader whose keys do not decrypt the newest uploads makes a full backup. With `--backup-changes` it first
 //! tries for 30 seconds, and the changes then have a gap.
 //!
-//! Such a member does not count as being in a preferred zone, so leadership does not return to it.
+//! A member without a key does not count as being in a preferred zone, so leadership does not return to it.
 
 use tokio::time::sleep;
 

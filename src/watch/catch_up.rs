@@ -1,7 +1,5 @@
 //! Reading of the history by a session: events that lagging watchers have missed, and the previous pairs of
 //! events.
-//!
-//! A session that watches only a few keys uses the key index instead.
 
 use std::sync::Arc;
 use std::time::Duration;

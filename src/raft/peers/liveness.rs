@@ -1,8 +1,6 @@
 //! Whether the leader and the peers are alive (`docs/design/time.md`).
 //!
 //! Slow is not dead: each timeout is the configured one, plus a slack that follows the measured delays.
-//!
-//! The estimate of a delay rises at once, falls by a quarter with each answer, and is forgotten after 10 s without one.
 
 use std::time::Duration;
 
