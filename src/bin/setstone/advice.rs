@@ -52,6 +52,10 @@ const ADVICE: [(&str, &str); 33] = [
     ("request timed out", "try again, or raise --timeout"),
 ];
 
+/// Why a cluster refuses a limit with a name.
+pub(crate) const NAMES_NEED_LEVEL: &str = "the name of a limit needs level 7, which the cluster reaches when all members \
+    have run 0.9.0 or newer for --level-delay; wait for that, or leave the name out";
+
 /// What to do after a write without an answer.
 const OUTCOME_UNKNOWN: &str = "the change may still be made, even after a read that does not show it; \
     repeat it only if it is safe to apply twice";

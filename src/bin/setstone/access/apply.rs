@@ -21,7 +21,7 @@ use super::file::{self, Declared, at};
 use super::rights::{self, Limit, PASSWORD_BYTES, Rights};
 use super::steps::{Caller, Facts, Step};
 use crate::Global;
-use crate::data::limit::NAMES_NEED_LEVEL;
+use crate::advice::NAMES_NEED_LEVEL;
 use crate::exit::{Exit, Failure};
 use crate::inputs::settings::read_file;
 use crate::printing::output::{self, counted};

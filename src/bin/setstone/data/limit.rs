@@ -14,13 +14,10 @@ use setstone_proto::sharing::{Limit, LimitsResponse, RemoveLimitRequest, SetLimi
 use setstone_types::limits;
 
 use crate::Global;
+use crate::advice::NAMES_NEED_LEVEL;
 use crate::exit::{Exit, Failure};
 use crate::printing::output;
 use crate::printing::text::Encoding;
-
-/// Why a cluster refuses a limit with a name.
-pub(crate) const NAMES_NEED_LEVEL: &str = "the name of a limit needs level 7, which the cluster reaches when all members \
-    have run 0.9.0 or newer for --level-delay; wait for that, or leave the name out";
 
 /// Limit the keys and bytes of a prefix
 #[derive(Args, Clone, Debug)]
