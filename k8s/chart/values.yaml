@@ -39,7 +39,7 @@ image:
 # Number of pods. The membership follows it in both directions. 0 pauses a cluster that keeps its volumes.
 # The chart refuses 0 with `whenScaled: Delete`. Without persistence, 0 loses all data.
 replicaCount: 3
-# Number of pods that found the cluster together. Never lower it. You need it only if the chart is rendered without access
+# Number of pods that bootstrap the cluster. Never lower it. You need it only if the chart is rendered without access
 # to the cluster, as by Argo CD, and the pods lack the permissions of rbac.create.
 initialReplicaCount: null
 
@@ -147,7 +147,7 @@ sharedConfigMap: null
 
 auth:
   # Creates the user root, and lets only users who log in read and write. A cluster that exists without root gets it
-  # once all voters have the password, at level 6. An existing root keeps its password.
+  # once the rollout and any version upgrade are complete. An existing root keeps its password.
   rbac:
     # null means true if there is a password, and false otherwise.
     create: null
