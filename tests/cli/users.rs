@@ -196,6 +196,12 @@ fn the_empty_password_is_refused_except_in_place_of_etcdctl() {
         let refused = type_in(&member, &format!("{line} --user root:pw"), "\n");
         assert!(code(&refused) == 2 && stderr(&refused).contains("the password is empty"), "{line}");
     }
+    // `--password` is the caller's, so it is the wrong advice for a new password.
+    for (line, advice) in
+        [("user add ann --user root:pw", "pipe it in"), ("get k --user root", "use --password")]
+    {
+        assert!(stderr(&type_in(&member, line, "")).contains(advice), "{line}");
+    }
     assert_eq!(code(&type_in(&member, "etcdctl user passwd root --user root:pw", "\n")), 0);
     for user in ["root:", "root:pw"] {
         assert!(stderr(&member.run(&["user", "list", "--user", user])).contains("authentication failed"));

@@ -34,7 +34,7 @@ pub(crate) fn credentials(
     }
     let password = match given {
         Some(password) => password,
-        None => prompt_password("Password: ")?,
+        None => prompt_password("Password: ", "type it, or use --password")?,
     };
     Ok(Some(Credentials::new(name, password)))
 }
@@ -50,9 +50,10 @@ pub(crate) fn read_password(path: &Path) -> Result<String, Failure> {
 /// Reads a password for a user. On a terminal, asks for it twice.
 pub(crate) fn prompt_new_password(user: &str) -> Result<String, Failure> {
     let user = crate::printing::text::name(user);
-    let password = prompt_password(&format!("Password of {user}: "))?;
+    let ask = |prompt: String| prompt_password(&prompt, "type the new one, or pipe it in");
+    let password = ask(format!("Password of {user}: "))?;
     if std::io::stdin().is_terminal()
-        && prompt_password(&format!("Type password of {user} again for confirmation: "))? != password
+        && ask(format!("Type password of {user} again for confirmation: "))? != password
     {
         // The text of etcdctl.
         return Err(Failure::usage("given passwords are different"));
@@ -61,8 +62,8 @@ pub(crate) fn prompt_new_password(user: &str) -> Result<String, Failure> {
 }
 
 /// Reads one line from standard input, without the line break. On a terminal, prints `prompt` and hides the
-/// input.
-pub(super) fn prompt_password(prompt: &str) -> Result<String, Failure> {
+/// input. Fails with `advice` if there is no line.
+fn prompt_password(prompt: &str, advice: &str) -> Result<String, Failure> {
     let input = std::io::stdin();
     let hidden_input = if input.is_terminal() {
         eprint!("{prompt}");
@@ -77,7 +78,7 @@ pub(super) fn prompt_password(prompt: &str) -> Result<String, Failure> {
     }
     drop(hidden_input);
     if line.is_empty() {
-        return Err(Failure::usage("standard input ended before the password; type it, or use --password"));
+        return Err(Failure::usage(format!("standard input ended before the password; {advice}")));
     }
     Ok(setstone_env::text::password(&line).to_owned())
 }
