@@ -457,7 +457,9 @@ fn no_variable_of_a_client_command_ends_the_start() {
     let names = variables(&crate::command());
     assert!(names.contains(&"SETSTONE_PASSWORD_FILE".into()));
     for name in names {
-        assert_eq!(with(&[], &[(&name, "value")], None).unwrap().warnings, [""; 0]);
+        // `user reset-root` reads this setting of the member.
+        let value = if name == "SETSTONE_BCRYPT_COST" { "10" } else { "value" };
+        assert_eq!(with(&[], &[(&name, value)], None).unwrap().warnings, [""; 0]);
     }
 }
 
