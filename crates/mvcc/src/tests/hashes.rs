@@ -2,6 +2,7 @@
 
 use super::{Store, delete, put};
 use crate::command::Refusal;
+use crate::compression::{Codec, compress};
 use crate::limits::Threshold;
 use crate::{HashForm, KvHash};
 
@@ -72,21 +73,21 @@ fn a_hash_of_compressed_values_is_that_of_the_raw_ones_and_decompresses_nothing(
             plan.finish()
         })
     };
+    // The store of the tests chooses the codec by the value's length.
+    let (even, odd) = ("xy".repeat(2_000), "z".repeat(100_001));
     let [raw, mut compressed] = [false, true].map(|compresses| {
         let mut store = Store { compresses, ..Store::default() };
-        store.apply([put("a", &"xy".repeat(2_000)), put("b", "small"), put("c", &"z".repeat(100_000))]);
+        store.apply([put("a", &even), put("b", "small"), put("c", &odd)]);
         store
     });
-    let mut frames = 0;
-    for record in compressed.engine.0.values_mut() {
+    for (codec, value) in [(Codec::Lz4, even), (Codec::Zstd, odd)] {
+        let frame = compress(codec, value.as_bytes()).unwrap();
+        let start = |record: &[u8]| record.windows(frame.len()).position(|bytes| bytes == &frame[..]);
+        let record = compressed.engine.0.values_mut().find(|record| start(record).is_some()).unwrap();
         let mut bytes = record.to_vec();
-        if let Some(magic) = bytes.windows(4).position(|four| four == [0x28, 0xb5, 0x2f, 0xfd]) {
-            bytes[magic] = 0;
-            frames += 1;
-        }
+        bytes[start(record).unwrap()] = 0;
         *record = bytes.into();
     }
-    assert_eq!(frames, 2);
     assert_eq!(hashes(&compressed), hashes(&raw));
 }
 
