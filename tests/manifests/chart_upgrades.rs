@@ -197,7 +197,7 @@ fn the_notes_name_what_an_upgrade_leaves_unchanged() {
         (
             "",
             "auth: {rbac: {rootPassword: p}, peer: {networkProtected: true}}",
-            "A cluster without the user root creates it",
+            "A running cluster without root enables authentication",
             true,
         ),
     ] {
