@@ -291,7 +291,7 @@ async fn settings_are_held_back_until_the_member_returns() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn two_of_five_members_stay_out_of_the_rotation_while_they_are_cut_off() {
     let (cluster, members) = start(5).await;
     drop_links(&cluster, &members, |from, to| from * to == 0 && from + to >= 3);

@@ -169,7 +169,7 @@ async fn a_hung_member_that_keeps_its_clients_renews_their_leases_and_names_the_
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn renewals_and_writes_follow_a_further_change_of_leader() {
     for role in [LEADER, FOLLOWER] {
         let (mut cluster, sick, _) = start(5, role, false).await;

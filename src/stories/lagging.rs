@@ -50,7 +50,7 @@ async fn snapshots_sent(cluster: Cluster, follower: usize) -> u64 {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_volume_of_the_recommended_size_keeps_the_log_for_a_follower_that_gets_a_full_store() {
     let (mut cluster, leader, away) = start().await;
     cluster.hosts[leader].files.set_size(VOLUME - SEGMENT);

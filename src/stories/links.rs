@@ -64,7 +64,7 @@ async fn a_voter_that_gets_only_small_packets_is_reported_until_it_has_caught_up
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_member_that_is_down_or_takes_long_for_a_snapshot_is_no_broken_link_and_does_not_lag() {
     let mut cluster = Cluster::with(3, |config| {
         let tuning = &mut config.tuning;

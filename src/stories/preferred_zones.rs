@@ -69,7 +69,7 @@ async fn different_settings_cause_one_hand_over_and_an_event_says_why() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn move_leader_restarts_the_delay_and_no_call_fails_in_the_hand_over() {
     let cluster = start(["c"; 3]).await;
     assert_eq!(after(&cluster, DELAY / 2).await, (0, 0));

@@ -70,7 +70,7 @@ fn worker(store: Faulty, claims: Arc<Mutex<Vec<Claim>>>) -> (Faulty, JoinHandle<
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn the_writes_of_every_job_are_committed_once_under_kills_partitions_and_unknown_outcomes() {
     const JOBS: u32 = 120;
     let (mut cluster, dice, claims) = (Cluster::start(3).await, dice(), Arc::<Mutex<Vec<Claim>>>::default());
@@ -243,7 +243,7 @@ async fn rate(cluster: &Cluster, processes: u32, tasks: u32) -> f64 {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn thirty_two_workers_finish_more_than_twice_the_jobs_of_four() {
     let cluster = Cluster::start(3).await;
     let four = rate(&cluster, 1, 4).await.max(rate(&cluster, 4, 1).await);

@@ -223,7 +223,7 @@ async fn a_leader_and_its_follower_do_not_serve_without_the_other_three() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn no_survivor_of_a_majority_serves() {
     for (size, first) in [(3, 0), (3, 1), (5, 1)] {
         lose_majority(size, first).await;
@@ -231,7 +231,7 @@ async fn no_survivor_of_a_majority_serves() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_follower_on_the_leaders_side_of_a_partition_does_not_serve() {
     let cluster = Cluster::start(5).await;
     let leader = cluster.leader().await;

@@ -31,7 +31,7 @@ pub(super) async fn remove(cluster: &Cluster, id: u64, through: usize) -> Result
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_removed_member_first_answers_every_write_that_it_has_accepted() {
     // Counted from the leader.
     for (leaving, through) in [(1, 0), (1, 1), (0, 0), (0, 1)] {

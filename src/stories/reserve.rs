@@ -75,7 +75,7 @@ async fn assert_none_has_failed(cluster: &Cluster) {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_compaction_that_rewrites_every_page_ends_with_more_space_on_all_members() {
     let cluster = start(3).await;
     write(&cluster, 16_000, 12, 1_000).await;

@@ -131,7 +131,7 @@ async fn watch_free_space(cluster: &Cluster) -> (u64, u64) {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
     // The first one writes 72 MiB anew. The second one only drops pages.
     for (deleted, free, freed) in [("k0", 70 << 20, 10 << 20), ("k", 40 << 20, 80 << 20)] {
@@ -144,7 +144,7 @@ async fn a_compaction_frees_a_nearly_full_volume_and_leaves_room_for_the_log() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_snapshot_that_frees_space_is_made_with_less_than_the_spare_bytes() {
     let (cluster, compact) = start_nearly_full("k", 90 << 20).await;
     let store = cluster.node(0).client();
@@ -171,7 +171,7 @@ async fn compact_beside_a_backup(deleted: &[&str]) -> (Cluster, Snapshot) {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_compaction_that_only_drops_pages_lets_a_slow_backup_finish() {
     let (cluster, backup) = compact_beside_a_backup(&["k"]).await;
     let has_compacted = || cluster.node(0).metrics().store.last_compaction.get() > 0;
@@ -213,7 +213,7 @@ async fn a_shortage_that_ended_between_two_compactions_ends_no_backup() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve() {
     let (cluster, backup) = compact_beside_a_backup(&["k0"]).await;
     let (least, last) = watch_free_space(&cluster).await;
@@ -223,7 +223,7 @@ async fn a_compaction_takes_its_room_from_a_slow_backup_also_without_a_reserve()
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_compaction_waits_while_the_volume_is_full() {
     let (cluster, compact) = start_nearly_full("k0", 400 << 10).await;
     let store = cluster.node(0).client();

@@ -23,7 +23,7 @@ fn scenarios(name: &str, filters: &[&str]) {
 }
 
 #[test]
-#[ignore = "slow and weekly clients: needs npm, chromium, openssl"]
+#[ignore = "weekly clients: needs npm, chromium, openssl"]
 fn the_keys_page_stays_true() {
     scenarios("keys-page", &[]);
 }

@@ -9,7 +9,7 @@ use super::{chromium, languages, support};
 const DEADLINE: Duration = Duration::from_mins(15);
 
 #[test]
-#[ignore = "slow and weekly clients: needs npm, chromium"]
+#[ignore = "weekly clients: needs npm, chromium"]
 fn the_pods_page_stays_true() {
     let (commands, mut script) = languages::node("browser", "pods.js");
     let log = prepare("pods-page", commands).join("session.log");

@@ -163,7 +163,7 @@ async fn a_joiner_without_room_keeps_no_log() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_learner_that_answers_and_takes_nothing_keeps_the_log_for_a_while_only() {
     for needs_snapshot in [false, true] {
         let (cluster, away) = if needs_snapshot {

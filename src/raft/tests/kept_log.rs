@@ -91,7 +91,7 @@ async fn the_log_is_bounded_although_a_peer_never_catches_up() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn for_a_learner_the_log_is_kept_while_the_volume_has_room() {
     let held = held_transfer(small_logs().watching_volumes()).await;
     let (leader, value) = (&held.leader, "x".repeat(100_000));

@@ -27,7 +27,7 @@ async fn switched() -> (Region, Region) {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_primary_reports_a_standby_that_stays_out_of_reach() {
     for (primary, standby) in [pair(1, |_| ()).await, switched().await] {
         standby.link(|link| link.reach = Reach::Refused);

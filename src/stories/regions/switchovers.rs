@@ -162,14 +162,14 @@ async fn with_held_messages(is_of_source: bool, are_answers: bool) {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn lost_answers_at_any_step_never_leave_two_primaries() {
     with_held_messages(true, true).await;
     with_held_messages(false, true).await;
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn late_requests_at_any_step_never_leave_two_primaries() {
     with_held_messages(true, false).await;
     with_held_messages(false, false).await;
@@ -396,7 +396,7 @@ async fn a_standby_above_its_quota_reports_that_and_demotes_no_source() {
 }
 
 #[apply(story!)]
-#[ignore = "slow"]
+#[ignore = "weekly stories"]
 async fn a_demotion_is_undone_if_the_last_changes_fill_the_standby() {
     // The write comes one round trip later each time, until it is too late.
     let mut was_undone = false;
