@@ -120,16 +120,11 @@ impl Stored {
 
     /// Continues a CRC32C with the raw value, and decompresses nothing.
     pub(crate) fn add_value_to(&self, crc: u32) -> u32 {
-        static ZEROS: [u8; 32 << 10] = [0; 32 << 10];
         let Some(Compressed { checksum, .. }) = self.compressed else {
             return crc::crc32c_append(crc, &self.entry.value);
         };
-        // A CRC is linear: the effect of another start depends on the number of bytes, and not on what they are.
-        let (mut effect, length) = (!(crc ^ crc::crc32c(&self.entry.key)), self.value_length());
-        for at in (0..length).step_by(ZEROS.len()) {
-            effect = crc::crc32c_append(effect, ZEROS.get(..length - at).unwrap_or(&ZEROS));
-        }
-        checksum ^ !effect
+        // The stored checksum begins with the key. A CRC is linear, so adding the key's checksum once more cancels it.
+        crc::crc32c_combine(crc ^ crc::crc32c(&self.entry.key), checksum, self.value_length())
     }
 
     /// Returns the entry with an empty value, and the value.
