@@ -13,6 +13,9 @@ use crate::membership::values::text::list;
 /// The hint while it is not known that a majority is lost.
 const RECOVER: &str = "first bring the missing members back. If a majority of the volumes is gone for good, run \
                        `setstone recover` on the survivor that `setstone status` names. It can lose acknowledged writes";
+/// The hint for a lost disk that knows no other member.
+const RESTORE: &str = "no other member is known. If there is none, and `setstone status` offers no recovery, stop this one, \
+                       and start from a backup. `setstone snapshot save --data-dir DIR --salvage FILE` saves what is left";
 
 /// Returns the action of row 10: wait, with the reason.
 pub(in crate::membership) fn action(disk: &Disk, answers: &Answers, facts: &Facts) -> Action {
@@ -103,9 +106,10 @@ fn wait_for_peers(disk: &Disk, answers: &Answers, facts: &Facts) -> (String, Opt
 fn wait_to_rejoin(disk: &Disk, answers: &Answers, facts: &Facts, reason: &str) -> (String, Option<String>) {
     let missing = missing_answers(disk, answers, facts);
     let silent = if missing.is_empty() { String::new() } else { format!("; {}", missing.join(", ")) };
+    let is_alone = answers.pods.is_empty() && peers_to_ask(disk, answers, facts).is_empty();
     (
         format!("a leader of cluster {}, to join it anew (the disk is lost: {reason}){silent}", disk.cluster),
-        Some(RECOVER.into()),
+        Some(if is_alone { RESTORE } else { RECOVER }.into()),
     )
 }
 
