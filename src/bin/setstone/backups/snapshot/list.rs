@@ -52,7 +52,7 @@ pub(super) async fn list(
     let forms = Forms::read(&folder, &catalog).await;
     working.end();
     if let Some(error) = folder.places.key_error() {
-        return Err(Failure::new(Exit::Failed, format!("the key file cannot be used: {error}")));
+        return Err(Failure::new(Exit::Failed, error));
     }
     print_list(&catalog, &forms, &reachable, global.json, out)?;
     if let Some(error) = forms.error {
