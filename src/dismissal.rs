@@ -2,6 +2,15 @@
 //! and those that need the leader if it is cut off (`docs/design/connections.md`).
 //!
 //! The store and the ports read the same state, so the store refuses a call only while the ports send it elsewhere.
+//!
+//! A cut-off member accepts new connections of gRPC libraries only if it runs as `setstone etcd`, or if such a library
+//! has read serializably from it in the last minute. Serializable reads without authentication then keep working. A
+//! client with all endpoints repeats its refused calls at another member, but some can still fail.
+//!
+//! At a cut-off member, lease renewal streams end at once, so that a session of 10 s has time to move. Other
+//! connections end after 4 s, when load balancers no longer lead their clients back. If the member hears no leader, so
+//! do watches and waiting locks. A stream that requires a leader ends after three election timeouts with "server
+//! stopped", because etcd's Go client resumes watchers after this text, but cancels them after "no leader".
 
 use std::fmt;
 use std::sync::Arc;

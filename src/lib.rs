@@ -36,7 +36,8 @@
 //! snapshot that it receives takes its full space until it is installed. The memory budget defaults to 1 GiB, most
 //! `process_*` and `os_fd_*` metrics are missing, and an HTTP/1 client that stops reading stays connected. Peers
 //! resolve only through `/etc/hosts` and the primary name servers. Members on one machine need different ports, because
-//! 127.0.0.1 is the only loopback address.
+//! 127.0.0.1 is the only loopback address. Data directories and backups need a file system with `F_FULLFSYNC`, a member
+//! needs a higher `ulimit -n`, and the playground does not start.
 
 // Tests set up the world that they test in.
 #![cfg_attr(test, allow(clippy::disallowed_methods))]

@@ -376,7 +376,7 @@ impl Metrics {
             compacted_revision: r.gauge("etcd_debugging_mvcc_compact_revision", "Last compacted revision"),
             follows: r.gauge(
                 "setstone_follows",
-                "1 while the store follows another one, and clients can only read",
+                "1 in a standby, in a demoted cluster, and during a move from etcd",
             ),
             watch_streams: r.gauge("etcd_debugging_mvcc_watch_stream_total", "Open streams of watchers"),
             watchers: r.gauge("etcd_debugging_mvcc_watcher_total", "Watchers"),
@@ -443,7 +443,7 @@ impl Metrics {
                 "Whether `setstone members resize` sets the desired number of pods",
             ),
             stateful_set_unreadable: r
-                .gauge("setstone_stateful_set_unreadable", "Whether this pod cannot read its StatefulSet"),
+                .gauge("setstone_stateful_set_unreadable", "1 if this pod cannot read its StatefulSet, and so does not follow scaling"),
             isolation: isolation::IsolationMetrics::new(&mut r),
             sharing: sharing::SharingMetrics::new(&mut r),
             standby: standby::StandbyMetrics::new(&mut r),
@@ -456,7 +456,7 @@ impl Metrics {
             ),
             disk_free_bytes: r.gauge(
                 "setstone_disk_free_bytes",
-                "Free space on the data volume with the reserve file, in bytes",
+                "Free space on the data volume with the reserve file, in bytes; 0 if unknown, or with --disk-reserve 0",
             ),
             reserve_file_bytes: r.gauge(
                 "setstone_reserve_file_bytes",
@@ -464,11 +464,11 @@ impl Metrics {
             ),
             disk_needed_bytes: r.gauge(
                 "setstone_disk_needed_bytes",
-                "Free space on the data volume below which writes are refused, in bytes",
+                "Free space below which the member reports volume_short, in bytes; 0 if unknown, or with --disk-reserve 0",
             ),
             backup_time: r.gauge(
                 "setstone_backup_time_seconds",
-                "Time of the newest automatic backup, in seconds since the Unix epoch",
+                "Time of the newest automatic backup, in seconds since the Unix epoch; 0 if there is none",
             ),
             backup_bytes: r.gauge("setstone_backup_bytes", "Size of the newest automatic backup, in bytes"),
             backup_interval: r.gauge(
@@ -477,12 +477,12 @@ impl Metrics {
             ),
             backup_failures: r.counter(
                 "setstone_backup_failures",
-                "Automatic backups that failed, or old ones that could not be removed",
+                "Automatic backups that failed, or old ones that could not be removed, unless the folder has refused that",
             ),
             ready: r.gauge("setstone_ready", "1 if the member is ready"),
             needs_operator: r.gauge(
                 "setstone_needs_operator",
-                "1 while the member waits, and `setstone status` names a command that helps",
+                "1 while the member waits, and `setstone status` names a command that helps; also briefly in a normal start",
             ),
             client_connections: r.gauge("setstone_client_connections", "Open connections on the client port"),
             client_connections_accepted: r

@@ -3,6 +3,7 @@
 # - statefulsets: it adds and removes no members, because it does not know the desired number of pods.
 # - endpointslices: after all pods were replaced, they find each other only when the DNS cache expires. They do not
 #   know their nodes and zones.
+#   CoreDNS caches for 30 s, also that a name does not exist, unless it has the Corefile of kubeadm 1.34 or later.
 # - persistentvolumeclaims: pods with empty volumes may found a cluster beside the claims that hold the data. A single
 #   pod whose StatefulSet was changed before its first start bootstraps none, because its volume may replace a lost one.
 apiVersion: v1

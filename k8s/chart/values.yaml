@@ -115,6 +115,7 @@ backup:
   # Existing Secret with age keys in keys.txt. It turns encryption on (docs/encryption.md). To change the keys,
   # put them into a Secret with another name, which starts a rollout.
   # The chart puts age+ before `to`. An image that cannot encrypt refuses that, so upgrade the image first.
+  # The pods and the check have the file as /keys/backup/keys.txt.
   keySecret: ""
   # "zstd" compresses plain full backups. The default is "off". Encrypted ones are always compressed.
   compression: ""
@@ -142,6 +143,12 @@ extraEnvVarsCM: ""
 extraEnvVarsSecret: ""
 # By default, all pods read one ConfigMap with the StatefulSet's name, which you may patch. false gives each revision of
 # the pods its own, with a digest in its name: see "Settings" in k8s/README.md.
+# With false, a patch of the ConfigMap without a digest does not reach the pods: use extraEnvVars. Old ConfigMaps stay
+# until you delete those that `kubectl get controllerrevisions -o yaml` no longer mentions. Helm 3.15 cannot undo a
+# rollback with a second one ("no ConfigMap with the name"): upgrade instead.
+# To undo a change from false to true, prefer `helm upgrade`: a pod that restarts during a rollback may use outdated
+# settings. For such a rollback, the pods may get a second ConfigMap as a fallback, whose settings a patch cannot remove.
+# To drop it, run `kubectl annotate configmap NAME setstone/fallback-`, and upgrade.
 # If --cleanup-on-fail has deleted the fallback ConfigMap, a pod that restarts during a rollback exits: delete it.
 sharedConfigMap: null
 

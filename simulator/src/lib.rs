@@ -41,6 +41,30 @@
 //! * `trace`, `shared`: state that the parts of a run share
 //! * `queue_jumper`: a client with a planted bug
 //! * `panics`: collects panic messages in simulating threads
+//!
+//! For the same trace in any process, dependencies need three measures:
+//!
+//! * hyper and h2 read the system's clock, so `os_clock` replaces it.
+//! * Crates cache values for each thread, so every seed gets its own thread.
+//! * tokio drops tasks in a varying order, so `network` closes connections afterwards, oldest first.
+//!
+//! To keep existing plans, draw new random choices from a separate `Dice`.
+//!
+//! Known gaps:
+//!
+//! * Revisions that are compacted before a client reads them cannot be compared. Such seeds count `histories with a
+//!   gap`.
+//! * SIGSTOP does not stop the tasks of outgoing connections, but nothing reaches or leaves them.
+//! * No known seed puts a write into an entry of a later term than its stamp. A unit test checks that rule.
+//! * A cluster gets no foreign volume before it has loaded the store to follow.
+//! * A tenth of the clusters is bootstrapped at the lowest level, so that its first leader raises it. These have no old
+//!   writes in their logs; stories and fixtures have those.
+//! * All clients share one address. They are near every member, and links have no MTU. `src/raft/tests/bad_links.rs`
+//!   tests a wrong MTU.
+//! * Snapshot blocks have their production size, so a simulated snapshot has few.
+//! * Signed tokens, certificates, and serializable reads after a revocation are not simulated.
+//! * A rollback of a leader's newest second is not simulated, because nothing could detect it.
+//! * The simulator sends no malformed input. The fuzzers do, but run for only three minutes each.
 
 // Only its program and its tests use this library, so an item whose name says enough needs no comment.
 #![allow(missing_docs)]

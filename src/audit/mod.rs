@@ -7,6 +7,8 @@
 //! keys or names.
 //!
 //! The log omits those calls of a standby's copier that only read the role, or carry no keys, users or limits.
+//!
+//! The member writes the line when the call ends, but logs a backup before its download starts.
 
 mod sink;
 mod subject;

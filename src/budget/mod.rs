@@ -5,6 +5,9 @@
 //! * `fair_queue`: turns in the order of what each client has had
 //! * `pool`: places for calls that wait
 //! * `users`: the users to which connections belong
+//!
+//! When the budget for watchers is used up, each connection still gets about 140 of them; with several users besides
+//! `root`, each user does. A further watcher is cancelled, and its stream goes on.
 
 mod fair_queue;
 mod memory;

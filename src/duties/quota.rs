@@ -3,6 +3,11 @@
 //! defragments its own files. [`super::quota_plan`] decides.
 //!
 //! A survey that fails, or that another compaction overtakes, decides nothing.
+//!
+//! To find the live bytes and the revision at which to compact, a member scans its records in steps, and asks the key
+//! index when each one dies. A store that only grows is scanned about five times on its way to the quota. A work queue
+//! stops its pushes below the quota, where no write would trigger a compaction, so it asks for such a scan before it
+//! refuses one.
 
 use std::sync::Arc;
 use std::time::Duration;

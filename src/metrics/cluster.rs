@@ -158,7 +158,7 @@ impl ClusterView {
         write(
             e,
             "setstone_member_votes",
-            "By ordinal: 1 if the member votes, 0 if it is a spare or a learner",
+            "By ordinal: 1 if the member votes, 0 if it is a spare or a learner; absent if the pod is no member",
             self.members.iter().map(|(id, votes)| (ordinal(*id), u64::from(*votes))),
         )?;
         write(

@@ -25,8 +25,10 @@ impl DamageMetrics {
             ),
             found: r
                 .counter("setstone_damage_found", "Times that the state or the snapshot was found damaged"),
-            scrub_rounds: r
-                .counter("setstone_scrub_rounds", "Rounds of the scrub that found everything sound"),
+            scrub_rounds: r.counter(
+                "setstone_scrub_rounds",
+                "Complete checks of the member's own data that found no damage",
+            ),
         }
     }
 }

@@ -29,7 +29,7 @@ impl Collector for LineageMetrics {
         write(
             &mut encoder,
             "setstone_cluster_id",
-            "1 for the id of the member's cluster, 0 for each id that a recovery has replaced",
+            "1 for the id of the member's cluster, 0 for each id that a recovery has replaced; absent with an empty disk",
             own.into_iter().chain(replaced),
         )
     }

@@ -20,14 +20,15 @@ pub(crate) struct StandbyMetrics {
 
 impl StandbyMetrics {
     pub(super) fn new(r: &mut Registrar) -> Self {
-        let seconds = "Age of the newest state of the followed store that this one has; infinite if unknown";
-        let revisions = "Revisions of the followed store that this one lacks; NaN if unknown";
+        let seconds = "Age of the newest state of the followed store that this one has; infinite if unknown, 0 in a primary";
+        let revisions =
+            "Revisions of the followed store that this one lacks; NaN after 10 s without its answer";
         Self {
             seconds: r.add("setstone_standby_lag_seconds", seconds, Gauge::default()),
             revisions: r.add("setstone_standby_lag_revisions", revisions, Gauge::default()),
             halted: r.gauge(
                 "setstone_standby_halted",
-                "1 while the followed store does not continue the history of this one",
+                "1 while the followed store does not continue the history of this one, and after a demotion",
             ),
         }
     }

@@ -33,7 +33,7 @@ impl Collector for SurvivalMetrics {
         write(
             &mut encoder,
             "setstone_tolerated_failures",
-            "Number of further members, nodes or zones that may fail at once before the quorum is lost",
+            "Number of further members, nodes or zones that may fail at once before the quorum is lost; absent if unknown",
             counts.filter_map(|(kind, count)| Some(([("kind", kind.to_owned())], count? as u64))),
         )?;
         // Prometheus adds labels with the names `node`, `zone` and `pod` for the scraped pod.
@@ -45,7 +45,7 @@ impl Collector for SurvivalMetrics {
         write(
             &mut encoder,
             "setstone_member_location",
-            "By ordinal: 1, with the member's node and zone",
+            "By ordinal: 1, with the member's node and zone, which are empty if unknown",
             survival.iter().flat_map(|is| &is.locations).map(located),
         )?;
         let named = |risk: &QuorumRisk| {
@@ -61,7 +61,7 @@ impl Collector for SurvivalMetrics {
         write(
             &mut encoder,
             "setstone_quorum_in_one_location",
-            "1 for a node or zone that holds the quorum, with the member to move",
+            "1 for a node or zone that holds the quorum, with the member to move, which is empty if no move helps",
             survival.iter().flat_map(|is| &is.risks).map(named),
         )
     }

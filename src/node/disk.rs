@@ -7,6 +7,17 @@
 //! * `joining`, `recovery`, `seeding`: what else writes an identity: joining a cluster, an operator's request, a
 //!   backup that a new cluster starts from
 //! * `repairing`: a disk that needs the state of another member
+//!
+//! A member of a cluster exits with 12 at every start only in these cases. It deletes nothing.
+//!
+//! | Cause | Why it does not rejoin with an empty disk |
+//! |---|---|
+//! | a newer version wrote the volume | that version needs the data |
+//! | `identity` and `identity.spare` are both damaged or missing | nothing proves that the volume is this member's |
+//! | the directory has a store at another place, or etcd files that do not fit | the mount or a restore may be wrong |
+//! | the process lacks the permission for a file | a new disk on this volume would fail too |
+//! | an I/O error hides the identity or the log | the error may pass, and may have hit a majority |
+//! | a member of `setstone etcd` was removed, even if it was added again | a person has decided that |
 
 mod joining;
 mod recovery;

@@ -2,6 +2,8 @@
 //!
 //! Some repairs end an instance on purpose: a disk that is lost, or a cluster that was recovered, takes effect at the
 //! next start. `setstone serve` makes that start itself, or leaves it to the kubelet. For an embedded member it happens here.
+//!
+//! `setstone etcd` exits when its disk is lost, because the member may have been removed.
 
 use std::sync::Arc;
 use std::time::Duration;

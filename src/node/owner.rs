@@ -3,6 +3,9 @@
 //! `identity.spare` is written before `identity` whenever its facts change, and at a start that finds it missing or
 //! damaged. A member with a damaged identity refuses to start if that file is unusable too, or if it has no peer to
 //! rejoin.
+//!
+//! The spare proves only who owns the volume, because a version before 0.4.0 may have used the volume without updating
+//! it.
 
 use crate::config::{Cluster, Config};
 use crate::error::Error;

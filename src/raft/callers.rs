@@ -13,6 +13,9 @@
 //!
 //! Reads and writes wait at most for the request timeout; a physical compaction or a defragmentation waits for the
 //! disk.
+//!
+//! A dismissed client may return before the member has applied its write. Until it has, serializable reads on its
+//! client port take a read index too. They can still miss a write that succeeded only at the timeout.
 
 use crate::dismissal::{Dismissal, Faults};
 

@@ -1,5 +1,8 @@
 //! Settings that were meant to protect the data, and have no effect. A warning about one is read after the leak or the
 //! loss, so they end the start of a member.
+//!
+//! A switch with the value `false` asks for nothing, so it only warns. So do the variables of client commands, the
+//! service links of Kubernetes, and etcd's variables beside TLS that works.
 
 use super::variables::{self, IdleVariable, Runner};
 use super::{Resolved, Surroundings, values};

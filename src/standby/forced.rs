@@ -1,4 +1,16 @@
 //! Opens a cluster without closing its source: for a drill, or as a failover.
+//!
+//! An etcd that is addressed with the wrong scheme only closes the connection, so it counts as lost. `migrate --abort`
+//! records no failover. Backups lack the failovers, so a cluster that is seeded from them has none.
+//!
+//! `--force` first tries a clean promotion. It stops if that fails although the source is a writable primary that
+//! continues the standby, because force would lose writes for nothing. It also stops if the source refuses
+//! authentication or TLS, because a lost region refuses nothing.
+//!
+//! The jump is 2,500,000,000. The old primary jumps by 1,000,000,000 with each restore or recovery, so it stays below
+//! the new primary through two of them, and a third does not land on used revisions.
+//!
+//! At level 5, and with a command from before 0.8.0, the log does not record whether a promotion was a drill.
 
 use super::sides::errors::may_be_lost;
 use super::sides::progress::Progress;

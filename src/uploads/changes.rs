@@ -3,6 +3,9 @@
 //!
 //! A piece ends at a change of users. A new leader that cannot reach the folder takes the last uploaded
 //! revision from its predecessor's report.
+//!
+//! If `--backup-changes` is turned off, a restore needs the last uploaded changes until the next write. Until then they
+//! stay, also if they are plain or have a key that was rotated out.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,8 @@
 //! Whether a content fits into a store with a quota (docs/design/restore.md). A seed and a restore decide by the same
 //! measure, which no store exceeds that was filled under the same quota.
+//!
+//! A key that a restore rewrites takes up to 10 bytes more, so a nearly full store of tiny keys can then be above its
+//! quota.
 
 use super::Content;
 use crate::limits;

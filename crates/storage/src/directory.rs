@@ -36,7 +36,7 @@ pub enum DirectoryError {
     #[error("the data directory {} is in use by another process", .0.display())]
     Locked(PathBuf),
     /// The volume is read-only.
-    #[error("the data directory {} is on a read-only volume", .0.display())]
+    #[error("the data directory {} is on a read-only volume; check the mount", .0.display())]
     ReadOnly(PathBuf),
     /// The volume is full.
     #[error("the volume of the data directory {} is full", .0.display())]

@@ -1,4 +1,12 @@
 //! Runs a test as a story: on one thread, with a seed, and on a clock that advances only when every task waits.
+//!
+//! * A message takes 1 or 2 ms, and a disk operation 1 ms. Computing takes no time, so a loop that never waits stops
+//!   the clock: call `advance` in it.
+//! * A seed decides the timing of messages, the order of `select!`, and what a `crash` loses. `cargo test` runs seed 0.
+//!   A failure prints the command that repeats it.
+//! * A story fails if it opens a real socket.
+//! * Members compress values, so use `noise` to fill a volume, a log or a link. In `raft/tests`, they compress only
+//!   with `Setup::may_compress`.
 
 use std::cell::OnceCell;
 use std::ops::{Range, RangeInclusive};

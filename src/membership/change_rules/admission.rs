@@ -1,5 +1,8 @@
 //! Whether the leader admits a disk to its cluster. Pure: the leader's view × the applicant → yes, or the
 //! reason for a refusal.
+//!
+//! The leader refuses an ordinal outside the desired size, or one whose present disk still answers in consensus. It
+//! always waits for that disk's timeout, because any process can answer under a pod's name.
 
 use super::by_hand;
 use crate::identity::{ClusterId, Level, Member, NodeId, Ordinal};

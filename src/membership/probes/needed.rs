@@ -7,6 +7,8 @@
 //! requested still answers. The pod also assumes that if the set does not request this pod, has size 0, or is
 //! unreadable: reads have failed for 30 s, or for the first 10 s of a start. Each peer first gets 2 s to answer,
 //! because it may know a leader.
+//!
+//! A pod that cannot read its set can therefore let a bad rollout continue, if it expects more pods than there are.
 
 use tokio::time::Instant;
 

@@ -7,6 +7,13 @@
 //! four times in a row, the pod assumes that there are none. Several pods with `--expected` then bootstrap, and others
 //! only at generation 1. Pods without a service account token, or with another `--size-from`, list no claims. A single
 //! pod without a token always needs `setstone bootstrap`.
+//!
+//! Pods that may not list claims also need `--expected` if the `StatefulSet` was recreated with fewer pods beside old
+//! volumes.
+//!
+//! A single pod goes by the generation of its `StatefulSet`, because no other field would help: `uid` and
+//! `creationTimestamp` change when the set is recreated, a `ControllerRevision` lacks the number of pods, and a claim
+//! does not show whether it was used.
 
 use super::evidence::all_are_fresh;
 use crate::env::kubernetes::Claims;

@@ -1,6 +1,9 @@
 //! All that the lowest founder objects to before a first bootstrap, as one message (docs/design/start.md). Pure.
 //!
 //! One `setstone bootstrap` overrules every objection that it can, so the operator must have seen them all.
+//!
+//! The pod fetches the seed only when no other objection remains, so the content is not older than the person's
+//! decision.
 
 use super::recovery::{Site, pod_name};
 use crate::membership::values::action::Action;

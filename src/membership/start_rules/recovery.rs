@@ -3,6 +3,10 @@
 //!
 //! Decides which survivor holds the newest data, which command helps, and whether this disk may continue
 //! alone. Only an administrator can state that the missing disks are lost. Silence never proves it.
+//!
+//! `--gone` must also name a pod whose log is damaged or missing, because it may have acknowledged the newest writes.
+//! If a disk holds more but is too damaged to recover, stop its pod and name it too. `setstone etcd
+//! --force-new-cluster` names the pods with damaged logs by itself.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

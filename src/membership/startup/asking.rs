@@ -1,5 +1,9 @@
 //! State of the questions to peers: which pods the starter asks, when, and what they answered. The questions
 //! go through `discovery`, which decides when a DNS name may be resolved.
+//!
+//! The pod asks the members that its disk knows, and the ordinals of the initial size (`--expected`) and of the desired
+//! size. Before a bootstrap, it also asks every address behind the headless Service. An answer counts only if it comes
+//! from a pod with the name that was asked.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

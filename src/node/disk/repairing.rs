@@ -1,5 +1,9 @@
 //! A disk whose state and snapshot share damage. It keeps its log and its vote, and takes the state of another member
 //! before consensus starts (docs/design/repair.md).
+//!
+//! The source must have applied the entries that the damaged member has cut off its log. Until then, the repair waits.
+//! A member that kept serving with damage, because no other member was intact, does not serve again after a restart,
+//! which then reads the whole history.
 
 use std::sync::Arc;
 use std::time::Duration;

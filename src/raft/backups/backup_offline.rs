@@ -2,6 +2,15 @@
 //!
 //! The content is that of the state or of a snapshot, with all later entries of the log applied in memory. Each source
 //! gives the same content, so the first sound one is taken. A salvage also takes a source with holes.
+//!
+//! | Damage | The backup | Reported |
+//! |---|---|---|
+//! | a record | lacks the keys whose newest change was in it. No older value takes their place | their names, from the damaged bytes |
+//! | an unreadable page | lacks the keys that were created in it. Keys that were changed or deleted in it are as they were before | the revisions, and the number of missing keys |
+//! | the log | ends with the state | that the newest writes may be missing |
+//!
+//! With damaged records, the backup is compacted at the state's revision, and transactions in the rest of the log do
+//! not see the lost keys. Leases and users must be intact in the state or in a snapshot.
 
 use std::fmt;
 use std::io::ErrorKind;

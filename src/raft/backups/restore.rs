@@ -4,6 +4,9 @@
 //!
 //! If the end is repeated at the next leader, the answer has the store's revision at that time, which may be
 //! above that of the restore.
+//!
+//! Compressed sizes are not known in advance, so a member that compresses abandons the restore when it outgrows its
+//! room, and any other refuses it at the start.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
 //! Damage to the state of a running member, and the repair from another member (`docs/design/repair.md`).
+//!
+//! Before a member restarts for a repair, it announces its intent, and then asks the others. So of two members that try
+//! at once, at least one sees the other and gives way. After five restarts in a row, the process exits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -10,6 +10,8 @@
 //! The lowest id breaks a tie between logs. The other voters wait 100 ms plus the slack for each one that is ahead of
 //! them or has not answered. Reset connections, or a firewall that rejects a minority, cause no election, although
 //! repeated resets can cause a hand-over.
+//!
+//! A proxy that restarts in front of the leader can cause an election, at most once a minute.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

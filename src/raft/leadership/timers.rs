@@ -6,6 +6,10 @@
 //! The first voter loses its turn if it asks before the timeouts of the others have ended. Heartbeats
 //! continue beside entries, because the answer to an entry includes a flush, and so does not measure the
 //! distance.
+//!
+//! After 4.8 s without a quorum, the longest possible timeout, a leader withholds its heartbeats for three times as
+//! long, and then alternates between sending and withholding them. It keeps sending entries, because a follower that
+//! lacks them cannot be elected. openraft's `quorum_loss_probe_interval` would withhold both, and is off.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! A start skips the history that the copy of its key index covers. Only the scrub and backups decompress values; the
 //! other checks use the checksum in the record.
+//!
+//! Versions without digests drop the stored one, so it is never stale. A member that finds none computes it from its
+//! history; an earlier loss then shows only in the comparison between members.
 
 use std::collections::BTreeMap;
 use std::path::Path;

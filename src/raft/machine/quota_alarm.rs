@@ -3,6 +3,9 @@
 //! Both have the same cause in the log, and the released versions cannot read another one. A member raises the alarm of
 //! its quota under its own id. A client may name that id too. Then the member that takes the request first raises a
 //! *guard*: a second alarm, under an id that no member can have. Clients do not see the guard beside its alarm.
+//!
+//! A guard's id has bit 47 set. An alarm with member id 0 always stays, and so does that of a member whose volume is
+//! full.
 
 use std::collections::BTreeSet;
 

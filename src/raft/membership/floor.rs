@@ -1,5 +1,8 @@
 //! The floor: below [`FLOOR_LEVEL`] a member serves no client and proposes nothing (`docs/design/levels.md`). The leader
 //! of an old store raises the level with its first entry.
+//!
+//! Until a member has cut the old writes off its log, a peer that needs a snapshot or a repair waits. A member that
+//! must rebuild its own state replays the writes after its newest snapshot, which is why the upgrade begins with one.
 
 use std::sync::Arc;
 

@@ -115,6 +115,7 @@ pub(crate) fn appended_to_wire(appended: &Appended) -> peer::AppendResponse {
     let outcome = match appended {
         Ok(None) => Outcome::Success(peer::Blank {}),
         Ok(Some(id)) => Outcome::Partial(log_id_to_wire(id)),
+        // With the last index of each of the follower's terms, the leader's next message fits without a search.
         Err(AppendError::Conflict { hint, .. }) => Outcome::Conflict(peer::Conflict {
             log: hint
                 .as_ref()

@@ -1,6 +1,12 @@
 //! Whether the leader and the peers are alive (`docs/design/time.md`).
 //!
 //! Slow is not dead: each timeout is the configured one, plus a slack that follows the measured delays.
+//!
+//! The estimate of a peer's delay rises at once, falls by a quarter with each answer, and is forgotten after 10 s
+//! without one.
+//!
+//! While no majority answers, a new leader holds writes for one election step. A follower's answer to a heartbeat
+//! waits for its disk only once a sync has taken 2 s, so a follower whose disk hangs counts as silent.
 
 use std::time::Duration;
 

@@ -1,5 +1,7 @@
 //! What a member knows about free space: the plan for its own volume, and the voters that are short. The task `volume`
 //! publishes the plan. Writes, copies and compaction read it, and wait for the next one.
+//!
+//! A voter of 0.8.0 counts as having room, and raises the alarm whenever its own volume is short.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -3,6 +3,9 @@
 //! A blocked etcd goes on renewing leases, and the cluster does not learn of it. So the client would keep its lock at
 //! the etcd, while the lease expires in the cluster and another client takes the same lock. Only a write could end the
 //! lease at the etcd, so the cut-over refuses.
+//!
+//! A lease of up to 60 s is watched for half of its time plus 2 s. A longer one with a lock or election key is an
+//! obstacle until that time has passed without a renewal, or until it is revoked.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

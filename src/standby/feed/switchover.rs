@@ -2,6 +2,10 @@
 //!
 //! Both clusters store how far it is, and each step names the turn that it is meant for. So another process can continue
 //! it, and a late request has no effect.
+//!
+//! A command that fails or is interrupted undoes the demotion. Before the seal, nothing can have opened the standby, so
+//! that works even if the standby is lost. After the seal, the command first ends the sealed turn at the standby, and
+//! checks that it has not opened. If a cluster does not answer, the source stays demoted until the command is repeated.
 
 use std::pin::pin;
 use std::time::Duration;

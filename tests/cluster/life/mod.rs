@@ -14,6 +14,19 @@
 //! | `growth` | nothing grows with age |
 //!
 //! All of these run in one task, so they share their state through cells.
+//!
+//! The default settings hide some faults. To look for them, use these:
+//!
+//! | Fault | Settings | Hidden by |
+//! |---|---|---|
+//! | something grows in a process | `LIFE_EVENTS='Scale+Secrets FullQuota Switchover+Upkeep'` | restarts |
+//! | restarts prevent periodic compaction | `LIFE_QUOTA=64 LIFE_EVENTS=Restart` | compaction near the quota |
+//! | a copy needs room for uncompressed values | `LIFE_QUOTA=768 LIFE_EVENTS=TotalLoss` | the fixed part of a volume's size |
+//!
+//! A run has too few keys to fill a member's memory with history.
+//!
+//! `LIFE_ENCRYPTION=0` skips the steps of encryption. `LIFE_QUOTA` is the quota in MiB (default 16). Values that
+//! compress well take half of it, and the volumes keep their size.
 
 mod causes;
 mod certificates;

@@ -3,6 +3,10 @@
 //!
 //! Without a note, as before 0.9.0, a backup counts as encrypted unless it has the size of a plain one, which is 32
 //! above a multiple of 512. So a compressed one counts too.
+//!
+//! A lasting refusal to read that backup must not block uploads, or a plain location would get no usable backup after a
+//! change of the bucket's own key. Empty files in `lineage/`, such as `n1.encrypted` and `n2.plain`, decide then: the highest
+//! number wins, and `encrypted` wins a tie. Members add one when the form changes, and never remove one.
 
 use super::catalog::Catalog;
 use super::notes::{FormNote, Note};

@@ -10,6 +10,10 @@
 //! Uploads from below level 4 have no timeline records or labels, and count as timeline 0. Their chains are ordered by
 //! time and their parts by term, so a copy cannot be told from the original, and a time inside an outage gives the
 //! state before it.
+//!
+//! A deposed leader has applied nothing beyond its successor's fork, so its late uploads still belong to the
+//! successor's history. An heir records where its parent's history ends before its first upload, so later uploads of
+//! the parent are a fork too.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,14 @@
 //! The empty files in the subfolder `lineage`. Their names tell which uploads belong to one history.
+//!
+//! | Name | Tells |
+//! |---|---|
+//! | `lineage/….timeline` | a timeline, its parent, and the revision at which it forks |
+//! | `lineage/….label` | a full backup's timeline, and the store that the cluster was following |
+//! | `lineage/….encrypted`, `….plain` | whether uploads are encrypted |
+//! | `lineage/….heir` | where a parent cluster's history ended when another took over |
+//! | `lineage/….abandoned` | a history that an administrator has given up |
+//! | `lineage/….role` | a change of the cluster's role |
+//! | `lineage/….discarded` | the last timeline before `standby reload` replaced the content |
 
 use std::fmt;
 

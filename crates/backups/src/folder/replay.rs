@@ -1,4 +1,7 @@
 //! A full backup and the pieces after it, read as one content.
+//!
+//! Leases and users have no revisions, so a restore takes those of the last piece that ends at or before the wanted
+//! one, plus the leases that its keys need.
 
 use std::collections::BTreeMap;
 use std::io;

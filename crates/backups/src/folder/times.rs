@@ -8,6 +8,8 @@
 //! over 2 s. If the last piece of such changes is missing, `snapshot list` may show their time although a restore to it
 //! fails. A state of unknown duration, such as a cluster's last one, is selected for 5 s, or until the next backup if
 //! that has the same revision.
+//!
+//! A wrong clock that causes no contradiction shifts the times unnoticed, which is why members compare their clocks.
 
 use std::collections::BTreeMap;
 

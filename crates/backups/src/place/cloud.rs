@@ -3,6 +3,10 @@
 //!
 //! A request without an answer may have succeeded. Its repetition is then refused: the object cannot be replaced or is
 //! gone, or the upload has ended. So the content of the bucket decides whether a write or a removal has failed.
+//!
+//! A name that both a folder and an object with content have is refused, unless it ends with `/` or `#object`. A seed
+//! that equals the member's `--backup-to` is always the folder. With credentials that may not list, a name without a
+//! final `/` means the object. With the server `SeaweedFS`, reading the bare name of an empty folder is an error.
 
 use std::fmt;
 use std::sync::Arc;

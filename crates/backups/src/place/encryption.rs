@@ -130,7 +130,7 @@ impl Places {
     }
 
     /// Reads the file again, and adds its keys if it has lost all that are in use. Otherwise no seed could read the
-    /// uploads.
+    /// uploads. The old keys stay, because other members may have only those.
     pub async fn compare_key_file(&self) {
         let Some(file) = &self.key_file else { return };
         let Some(in_use) = file.in_use.get() else { return };

@@ -10,6 +10,9 @@
 //! | other copies | [`check_spare_room`] | fail before they need the file |
 //!
 //! * `files`: the file system that repeats
+//!
+//! A member allocates the file after its start, from the free space beyond 32 MiB. It still exits if a sync fails, or
+//! possibly if another program takes the last free byte. The next start then uses the reserve.
 
 mod files;
 

@@ -1,4 +1,7 @@
 //! Decides which calls give a cluster the rights of a file, and in which order. Pure.
+//!
+//! etcd cannot narrow a permission if the role has another with the same first key. The command then fails, and names
+//! it.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -33,6 +33,9 @@ The whole source is checked first. If a line is bad or repeats a key, nothing is
 created by ordinary writes. A change that fits into one transaction is atomic. A larger one can be run again if it is
 interrupted.
 
+Each object needs a key and a value as strings, and may have no other field. Objects may be in any order, indented, or
+in an array. The file may have CRLF and empty lines, and is UTF-8, or UTF-16 with a byte order mark.
+
 In a directory, each file is a key, and its bytes are the value. Hidden files are skipped. Links must stay within the
 directory.
 

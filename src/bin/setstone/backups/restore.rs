@@ -35,6 +35,9 @@ upload breaks off or the file is damaged, nothing changes.
 
 With --prefix, only those keys come back, as ordinary writes, and all others stay. Keys that were created since
 are reported, and --prune deletes them. A change that fits into one transaction is atomic. A larger one can be run again.
+With --prefix, --json prints keys (each with key, lease and outcome), prefix, from_revision, dry_run, complete and atomic, and
+the counts transactions, skipped, deleted, extra, spared, created, overwritten, identical, kept, lease_ended, too_large
+and denied.
 
 Examples:
   setstone --endpoints a:2379,b:2379,c:2379 snapshot restore backup.db

@@ -52,7 +52,8 @@ interrupted download cannot be resumed, because the store has changed: start it 
 reads the files of a stopped member, changes none of them, and keeps temporary files in TMPDIR.
 
 With --backup-key-file or SETSTONE_BACKUP_KEY_FILE, `save` encrypts unless you add --plain, and `export`
-needs --plain or --encrypt.
+needs --plain or --encrypt. `list` warns of uploads that the keys do not open, and exits with 0. With --json, each
+upload has its form, and opens, which is true, false, or null if that is unknown.
 
 Object stores take their settings from the usual variables, such as AWS_ACCESS_KEY_ID, AWS_REGION and
 AWS_ENDPOINT.")]

@@ -38,7 +38,8 @@ Examples:
   setstone status --json | jq -r '.[].setstone.version'
 
 Problems come first, each with its code and the next step. With --json, shows the whole status of
-each member.
+each member. There, backups.last has the time and the revision of the newest full backup, and backups.nextTry
+the time of the next attempt, in seconds since 1970.
 
 Exits with 1 if a member does not respond, or if the endpoints belong to different clusters. With
 --admin, or in a pod, exits with 1 if the member is not ready.")]

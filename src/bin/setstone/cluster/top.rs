@@ -42,7 +42,11 @@ Examples:
   setstone top --json | jq '.[] | {name, lag}'       one sample
   setstone top --by user                             who has loaded the cluster; needs the role root
 
-q or Ctrl-C quits. Without a terminal, prints one sample, and exits with 1 if a member does not respond.")]
+q or Ctrl-C quits. Without a terminal, prints one sample, and exits with 1 if a member does not respond.
+
+--by adds up the counts of all members, and fails if one does not answer. A member loses its counts when it restarts.
+With --by prefix, a call counts for the first two segments of its first key. The time of watches, locks and campaigns
+is not counted. Beyond the 128 heaviest names of each 10 seconds, a member counts calls as (others).")]
 pub(crate) struct Arguments {
     /// Time between two samples, at least 100ms
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = interval)]

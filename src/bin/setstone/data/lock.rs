@@ -33,7 +33,8 @@ it waits.
 
 When `setstone lock` is interrupted, the command and all its processes get SIGTERM, and the lock is held
 until they have ended. When the lock is lost or `setstone lock` is killed, SIGKILL follows after a second.
-When the command exits by itself, the lock is released, and its background processes keep running.")]
+When the command exits by itself, the lock is released, and its background processes keep running.
+A second process, `setstone lock-guard`, sends the signals, so do not kill it. It finds orphaned processes only on Linux.")]
 pub(crate) struct Arguments {
     /// Time for which the lock is held after this process has died, in seconds or such as 1m
     #[arg(long, value_name = "TIME", default_value_t = 10, value_parser = super::lease::positive_seconds)]

@@ -32,6 +32,7 @@ const PAGES_OF_REST: i64 = 32;
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Keys that have the separator after PREFIX appear as one folder, which ends with the separator.
+Exits with 0 also if no key matches. --json prints revision and entries, each with folder, and key or key_hex.
 
 Examples:
   setstone ls

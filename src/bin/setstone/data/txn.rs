@@ -30,7 +30,8 @@ A line that begins with # is a comment. Put it directly above or below another l
 comments alone could be an empty part, and is refused. For an empty part, write two blank lines.
 
 Quotes work as in a shell, but a word that begins with { or [ keeps them, as JSON needs. Under the name
-etcdctl, words are split as etcdctl splits them.
+etcdctl, words are split as etcdctl splits them. Otherwise, the escapes in double quotes are
+\\n, \\t, \\r, \\\\, \\\" and \\xNN.
 
 Example:
   setstone txn <<'END'

@@ -33,7 +33,7 @@ Examples:
 Every 30 seconds, the command prints the number of changes that it has copied. Keys that exist only at the
 destination stay there.
 
-The command waits for the end of an outage of either cluster. It fails if a write gets no response,
+The command waits for the end of an outage of either cluster. It exits with 4 if a write gets no response,
 because that write could still be applied after newer ones.")]
 pub(crate) struct Arguments {
     /// Client addresses of the other cluster, separated by commas

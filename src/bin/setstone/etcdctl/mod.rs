@@ -74,6 +74,15 @@ Flags of single commands:
 `snapshot restore` refuses --data-dir, --skip-hash-check and the other flags of etcdutl. Use
 `setstone serve --seed` or etcdutl instead.
 
+Unlike in etcdctl:
+  del FROM TO without --range deletes at once, instead of waiting two seconds.
+  -w table works for every command with a table. Only the tables of etcd's tools get frames.
+  -w json of watch prints one document for each change. Its header has only the revision.
+  -w protobuf is refused. -w json has the same fields.
+  An endpoint without a host, such as :2379, is printed as 127.0.0.1.
+  If --endpoints is repeated, only the last list counts.
+  With --discovery-srv and no --cacert, a certificate must name its record's host, not the domain.
+
 A variable sets each global flag, such as ETCDCTL_ENDPOINTS. The SETSTONE_ variables come first. A watch
 takes its key from ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END.
 

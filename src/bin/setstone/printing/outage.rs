@@ -1,4 +1,7 @@
 //! Retries of commands that run until they are interrupted.
+//!
+//! A permanent error, such as a denied permission, ends a command. Except for `top` and `elect --listen`, a command
+//! also fails if the cluster does not answer its first call in time.
 
 use std::io::Write as _;
 use std::time::Duration;

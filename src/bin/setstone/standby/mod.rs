@@ -43,7 +43,8 @@ enum Command {
     #[command(after_help = "\
 The copier runs until it gets a signal, and tries again after every error. Run one in each region. At the primary, it
 watches the standby until a switchover, and demotes its own cluster if `promote --force` has replaced that. With --json,
-each line of its log is an object on standard output.
+each line of its log is an object on standard output. It has message, and for the lag also revision,
+source_revision and behind.
 
 Example:
   setstone --endpoints west:2379 standby follow --from east:2379")]
@@ -51,6 +52,9 @@ Example:
     /// Make this standby the primary, and demote the source
     #[command(after_help = "\
 Without --force or --drill, no write is lost. If the command is killed, run it again.
+
+--json prints revision. After a jump, and with --drill, it adds last_revision and last_time. With --dry-run, --drill
+prints only these two, and --force adds source_revision. An unknown figure is null.
 
 Examples:
   setstone --endpoints west:2379 standby promote --from east:2379
@@ -67,6 +71,9 @@ Example:
     /// Discard the data of this standby, and load the source as it is now
     #[command(after_help = "\
 A halted or demoted cluster may have the only copy of some writes. `setstone snapshot save --allow-unconfirmed` saves them.
+
+--json prints revision. --dry-run adds keys, source_revision, source_keys, and own_revisions, which is a lower bound for
+the revisions that only a demoted cluster has. To count its keys, the command reads a snapshot into TMPDIR.
 
 Example:
   setstone --endpoints east:2379 standby reload --from west:2379 --dry-run")]

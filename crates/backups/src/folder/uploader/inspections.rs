@@ -1,4 +1,7 @@
 //! What follows from an inspection. The leader mends what a full backup can mend, and records the rest as a failure.
+//!
+//! If a restore would take another history, the leader reports that and removes nothing. Unless it knows that a restore
+//! works, it reports a lag of at least 5 s.
 
 use tokio::time::Instant;
 

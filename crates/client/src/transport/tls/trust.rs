@@ -12,6 +12,13 @@
 //!
 //! A trusted certificate may sign if it has `CA:TRUE` or version 1, and has no key usage or one with `keyCertSign`.
 //! Version 1 has no host names, so only clients can use it.
+//!
+//! Go accepts these, which are refused here:
+//!
+//! * a certificate of the third kind, if its signer has name constraints or is an intermediate outside the trusted
+//!   file;
+//! * a certificate whose signer has critical policies, and is an intermediate outside the trusted file;
+//! * a trusted file whose certificates have a date before 1970.
 
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{CertificateDer, SubjectPublicKeyInfoDer, TrustAnchor, UnixTime};

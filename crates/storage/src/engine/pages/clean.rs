@@ -1,4 +1,4 @@
-//! Gives back the space of dead pages: moves the live pages out of a file, and removes it.
+//! Gives back the space of dead pages: moves the live pages out of a file, and removes it. A damaged page moves as it is.
 
 use std::collections::BTreeSet;
 

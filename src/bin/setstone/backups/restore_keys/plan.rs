@@ -1,4 +1,6 @@
 //! Decides what happens to a saved key, and how many keys go into one request. Pure.
+//!
+//! A value within a few bytes of `--max-request-bytes` can only be restored with `--overwrite`.
 
 use std::io;
 

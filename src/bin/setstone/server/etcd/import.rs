@@ -7,6 +7,11 @@
 //! A member that has lost its files, but finds the marker, the note or `outdated-etcd`, joins its peers and never
 //! bootstraps a cluster. It exits with 12 if it has no peers, or if a snapshot was restored to `member` again beside
 //! its own files.
+//!
+//! Members wait while their directories differ, and import nothing if a peer already has a cluster.
+//!
+//! A digest of the content and the members becomes the cluster token, so only members with the same data bootstrap
+//! together.
 
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
